@@ -12,7 +12,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.hardway.chaos.application.samples import Sample, text_of
+from tests.hardway.application.samples import Sample, text_of
 
 RUNS = (("maintenance", 5), ("upgrade", 5), ("worker-lost", 5), ("maintenance", 50))
 

@@ -22,13 +22,13 @@ from typing import Any
 from apimachinery.errors import StatusError
 from componentbase import tasks
 from hardway.chaos import targets
-from hardway.chaos.simulation.cluster import SimulatedCluster, simulate
-from hardway.chaos.simulation.judges.judges import Judges
-from hardway.chaos.simulation.rafttrace import RaftTrace
-from hardway.chaos.simulation.schedule import API_SERVERS, LONG, WORKERS, Kind
-from hardway.chaos.simulation.settings import Settings
-from hardway.chaos.simulation.supervisor import Exit
-from hardway.chaos.simulation.testbed import SimulatedTestbed
+from hardway.simulation.cluster import SimulatedCluster, simulate
+from hardway.simulation.judges.judges import Judges
+from hardway.simulation.rafttrace import RaftTrace
+from hardway.simulation.schedule import API_SERVERS, LONG, WORKERS, Kind
+from hardway.simulation.settings import Settings
+from hardway.simulation.supervisor import Exit
+from hardway.simulation.testbed import SimulatedTestbed
 from kubeclient.http1.message import ConnectionFailed
 from kubeclient.resources import CONFIGMAPS, DEPLOYMENTS
 from kubeclient.rest import RestClient

@@ -369,7 +369,7 @@ def _refuse(cluster: Cluster, targets: tuple[Target, ...], values: Values, key: 
     raise FaultError("this fault can be used only in a scenario")
 
 
-# Scenarios that use these faults need `--simulate`. They are implemented in `simulation/faults.py`.
+# Scenarios that use these faults need `--simulate`. They are implemented in `hardway/simulation/faults.py`.
 ONLY_SIMULATED = (
     Entry("lose-requests", "drop many of a host's requests to the API server", HOST, _refuse),
     Entry("lose-responses", "apply a host's API requests, but drop many responses", HOST, _refuse),
@@ -425,7 +425,7 @@ ONLY_IN_SCENARIOS = (
     ),
     Entry("rollback", "roll back to the `--from` manifests", CLUSTER, _refuse, lasting=False),
 )
-RELEASES = ("upgrade", "rollback")  # implemented in `application/run/upgrades.py`
+RELEASES = ("upgrade", "rollback")  # implemented in `hardway/application/run/upgrades.py`
 MAINTENANCE: Mapping[str, Entry] = {entry.name: entry for entry in ONLY_IN_SCENARIOS}
 SCHEDULABLE: Mapping[str, Entry] = {
     entry.name: entry for entry in (*ENTRIES, *ONLY_SIMULATED, *ONLY_IN_SCENARIOS)

@@ -27,7 +27,6 @@ from hardway.chaos.faults.fault import FaultError
 from hardway.chaos.real import runfiles
 from hardway.chaos.running import preflight
 from hardway.chaos.scenarios import schema
-from hardway.chaos.simulation import options as simulation_options
 
 Commands = argparse._SubParsersAction
 
@@ -56,10 +55,7 @@ def options(chaos: argparse.ArgumentParser) -> None:
     run_.add_argument("--seed", type=int, help="replay with this seed instead of the scenario's own")
     run_.add_argument("--report", type=Path, help="where to write the HTML report")
     run_.set_defaults(chaos_run=_run)
-    simulation_options.add_to_run(run_)
-    simulation_options.add_to_search(
-        actions.add_parser("search", help="simulate many seeds on all cores, and shrink the first failure")
-    )
+    actions.add_parser("search", help="simulate many seeds on all cores, and shrink the first failure")
     actions.add_parser("list", help="list all faults with their parameters, and all scenarios")
     actions.add_parser("active", help="list the active faults").set_defaults(chaos_run=_active)
     undo = actions.add_parser("undo", help="undo the faults with the given IDs, or all faults")

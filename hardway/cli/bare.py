@@ -20,12 +20,12 @@ from deploy.bringup.start import UpError
 from deploy.plan.state import State
 from deploy.system import invoker, statedir
 from deploy.topology.fields import HOST_NAME, NAME
+from hardway.barecheck import chapters, collect
 from hardway.cli import hosts
 from hardway.cli.context import Context
 from hardway.cli.down import remove_state
 from hardway.drills.records import Records
 from hardway.status.report import table
-from hardway.tutorial import chapters, collect
 
 NAMES = [host.name for host in layout.HOSTS]
 

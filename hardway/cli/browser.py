@@ -53,9 +53,11 @@ def open_page(context: Context) -> int:
         shown = None if arguments.url else urls.show
         kubeconfig = arguments.kubeconfig or context.admin_kubeconfig
         return page(kubeconfig, arguments.port, fetch_libraries(), shown, arguments.namespace)
-    from hardway.trace import ingress
+    from hardway.cli import ingressurl
 
-    name = namespaces.qualified(arguments.service, arguments.namespace, (*urls.SERVICE_KINDS, *ingress.KINDS))
+    name = namespaces.qualified(
+        arguments.service, arguments.namespace, (*urls.SERVICE_KINDS, *ingressurl.KINDS)
+    )
     url = _by_ingress(context, name) or service_url(
         context.topology, context.state, context.admin_kubeconfig, urls.parse_service(name)
     )
@@ -67,10 +69,10 @@ def open_page(context: Context) -> int:
 
 def _by_ingress(context: Context, name: str) -> str:
     """Return the URL of the Ingress or route that has this name or serves this Service, or "" if none."""
-    from hardway.trace import ingress
+    from hardway.cli import ingressurl
 
     with contextlib.closing(Api.from_kubeconfig(context.admin_kubeconfig)) as api:
-        way = ingress.find(api, context.state, name)
+        way = ingressurl.find(api, context.state, name)
     if way is not None and way.advice:
         print(way.advice, file=sys.stderr)
     return way.url if way else ""

@@ -9,22 +9,26 @@ import sys
 from collections.abc import Callable
 
 from componentbase import interrupts
+from hardway.application import options as application_options
 from hardway.chaos import commands as faults
 from hardway.chaos import targets
-from hardway.chaos.application import options as application_options
 from hardway.chaos.catalogue import FAULTS, ONLY_IN_SCENARIOS, ONLY_SIMULATED, Entry
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.real import remote as faults_on_machines
 from hardway.chaos.scenarios import schema
 from hardway.cli import commandline, output
 from hardway.cli.context import Context
+from hardway.simulation import options as simulation_options
 from hardway.status.report import table
 
 
 def options(parser: argparse.ArgumentParser) -> None:
     faults.options(parser)
-    output.options(commandline.subcommands(parser)["list"])
-    run = commandline.subcommands(parser)["run"]
+    actions = commandline.subcommands(parser)
+    output.options(actions["list"])
+    simulation_options.add_to_search(actions["search"])
+    run = actions["run"]
+    simulation_options.add_to_run(run)
     application_options.add_to_run(run)
     output.options(run)
     parser.set_defaults(manifests=None)
@@ -55,7 +59,7 @@ def _with_output(arguments: argparse.Namespace, run: Callable[[], int]) -> int:
 
 def _test_application(arguments: argparse.Namespace, cluster: Cluster | None) -> int:
     # Imported here, because it loads the API's client and schema.
-    from hardway.chaos.application import commands
+    from hardway.application import commands
 
     outcome = commands.run_on_cluster(cluster, arguments) if cluster else commands.run_simulated(arguments)
     output.show(arguments, outcome.text, outcome.data)
@@ -94,7 +98,7 @@ def simulate(arguments: argparse.Namespace) -> int:
     if arguments.manifests:
         return _test_application(arguments, None)
     # Imported here, because it loads all daemons.
-    from hardway.chaos.simulation import commands
+    from hardway.simulation import commands
 
     if arguments.stop_at is not None and "--" in sys.argv:
         # argparse has parsed the command after `--` as additional scenario names.

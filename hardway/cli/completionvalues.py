@@ -11,8 +11,8 @@ from deploy.system import statedir
 from deploy.topology import Topology
 from hardway.chaos.scenarios import schema
 from hardway.cli import commandline, lookup
-from hardway.develop import daemons
 from hardway.drills import catalogue
+from hardway.probes import placement
 
 
 def _units(topology: Topology, line: commandline.Line) -> Iterable[str]:
@@ -39,6 +39,6 @@ def find(dest: str, line: commandline.Line) -> list[str]:
         values = list(VALUES[dest](topology, line))
         # The host is optional, so this may be a daemon.
         if dest == "host" and line.path in (["restart"], ["debug"]):
-            values += daemons.names(topology)
+            values += placement.names(topology)
         return values
     return []

@@ -19,9 +19,9 @@ from deploy.systemd import OUR_NAMES
 from hardway.cli import output, status
 from hardway.cli.context import Context
 from hardway.cli.namespaces import KINDS
-from hardway.develop import tracebacks
 from hardway.observe import waterfall
 from hardway.observe.traces import TRACE_ID, Traces
+from hardway.probes import tracebacks
 from hardway.why import components, referrals, rules, scheduling
 from hardway.why import story as stories
 from hardway.why.chain import Explanation, Step

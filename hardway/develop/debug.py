@@ -18,10 +18,11 @@ from deploy.hosts import launch
 from deploy.plan.units import Unit
 from deploy.system import importcheck
 from deploy.topology import Host
-from hardway.develop import daemons, foreground
-from hardway.develop.daemons import Instance
+from hardway.develop import foreground
 from hardway.develop.editorport import EditorPort
 from hardway.develop.takeover import Takeover, extra_flags
+from hardway.probes import placement
+from hardway.probes.placement import Instance
 
 MAINTENANCE_INTERVAL = 3.0
 TERMINAL_VARIABLES = ("TERM", "LANG", "LC_ALL", "NO_COLOR", "PYTHONBREAKPOINT")
@@ -53,9 +54,9 @@ def run(plan: Plan, name: str, host: Host | None, port: int) -> int:
 
 
 def _choose_instance(plan: Plan, name: str, host: Host | None) -> Instance:
-    if name in daemons.IN_ADDONS:
+    if name in placement.IN_ADDONS:
         raise ValueError(f"debug: {name} runs only in pods; use `hardway restart {name}` to apply your edits")
-    instances = daemons.find(plan, name, host)
+    instances = placement.find(plan, name, host)
     # With static pods the controllers run kubelets too, but prefer a worker, where users' pods run.
     on_workers = [instance for instance in instances if instance.host.role == "worker"]
     return (on_workers or instances)[0]
@@ -66,7 +67,7 @@ def _checked_unit(plan: Plan, instance: Instance) -> tuple[Unit, Path]:
     host_code = code.ask(plan.control(instance.host))
     if host_code is None:
         raise ValueError("debug: an older version started this cluster; run `hardway down` and `up` first")
-    unit = launch.as_package(daemons.describe(plan, instance))
+    unit = launch.as_package(placement.describe(plan, instance))
     if unit is None:
         raise ValueError(f"debug: {instance} is not running from Hardway's Python sources")
     importcheck.check(str(unit.package), host_code.edited, host_code.root)

@@ -21,8 +21,8 @@ from deploy.images import cleanup, nodes, origins, standard
 from deploy.images.usage import OUR_IMAGE
 from deploy.plan.state import IMAGES
 from deploy.system import importcheck, sources
-from hardway.develop import daemons, health
-from hardway.develop.daemons import IN_ADDONS, NAMESPACE, Instance
+from hardway.probes import health, placement
+from hardway.probes.placement import IN_ADDONS, NAMESPACE, Instance
 
 PODS = f"/api/v1/namespaces/{NAMESPACE}/pods"
 STRATEGIC = "application/strategic-merge-patch+json"
@@ -52,7 +52,7 @@ class PodRestart:
     def deliver_image(self) -> None:
         """Build an image from the source code on disk, and import it on all running nodes."""
         snapshot = sources.take_snapshot()
-        importcheck.check(daemons.package_in_pod(self._name), self._edited_files(snapshot), ROOT)
+        importcheck.check(placement.package_in_pod(self._name), self._edited_files(snapshot), ROOT)
         imagegoals.build_daemons_image(self._plan)
         origins.remember(self._plan.state, self._image, snapshot)
         for control in self._nodes_with_containerd():
@@ -150,7 +150,7 @@ class PodRestart:
             listed = self._api.get(f"{PODS}?fieldSelector=spec.nodeName={node}" if node else PODS)["items"]
         except (Unreachable, APIError) as error:  # we may be restarting the API server or etcd
             return str(error)
-        pods = [pod for pod in listed if daemons.daemon_in(pod) == self._name and not o.is_terminating(pod)]
+        pods = [pod for pod in listed if placement.daemon_in(pod) == self._name and not o.is_terminating(pod)]
         ready = 0
         for pod in pods:
             if o.annotations_of(pod).get(staticpods.RESTARTED) == self._mark:

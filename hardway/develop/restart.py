@@ -26,10 +26,11 @@ from deploy.images.python import PackingError
 from deploy.plan.state import Busy
 from deploy.system import sources
 from deploy.topology import Host
-from hardway.develop import daemons, health, schema, tracebacks
-from hardway.develop.daemons import IN_ADDONS, Instance
-from hardway.develop.outdated import summarize
+from hardway.develop import schema
 from hardway.develop.pods import PodRestart
+from hardway.probes import health, placement, tracebacks
+from hardway.probes.placement import IN_ADDONS, Instance
+from hardway.status.outdated import summarize
 
 WATCH_INTERVAL = 0.2
 LOG_INTERVAL = 1.0
@@ -79,7 +80,7 @@ class Restart:
     def _instances(self, report: Reporter) -> list[Instance]:
         """Return the daemon instances to restart. A stopped unit is included only if its host is given."""
         instances = []
-        for instance in daemons.find(self.plan, self.name, self.host):
+        for instance in placement.find(self.plan, self.name, self.host):
             if instance.is_stopped and (self.host is None or instance.is_static_pod):
                 report.step(f"{instance}: skipped, because it is stopped")
             else:
@@ -101,7 +102,7 @@ class Restart:
 
     def _arguments_of(self, instance: Instance) -> Sequence[str]:
         try:
-            return daemons.describe(self.plan, instance).argv
+            return placement.describe(self.plan, instance).argv
         except Refused:  # the host was started by an older version
             planned = {unit.name: unit.argv for unit in self.plan.units(instance.host)}
             return planned.get(instance.name, ())
@@ -137,10 +138,10 @@ class Restart:
     def _sources(self) -> tuple[str, Path]:
         """Return the daemon's Python package name and the directory that contains that package."""
         if self._is_addon:
-            return daemons.package_in_pod(self.name), ROOT
-        instance = daemons.find(self.plan, self.name, self.host)[0]
+            return placement.package_in_pod(self.name), ROOT
+        instance = placement.find(self.plan, self.name, self.host)[0]
         if instance.is_static_pod:
-            return daemons.package_in_pod(instance.name), ROOT
+            return placement.package_in_pod(instance.name), ROOT
         host_code = code.ask(self.plan.control(instance.host))
         if host_code is None or instance.name not in host_code.packages:
             raise ValueError(f"--watch: {instance} is not running from this version's Python sources")

@@ -33,8 +33,9 @@ from deploy.hosts import staticpods
 from deploy.plan import balancer
 from deploy.plan.units import ETC, static_units
 from deploy.topology import Host
-from hardway.develop import daemons, health, taints
-from hardway.develop.daemons import Instance
+from hardway.develop import taints
+from hardway.probes import health, placement
+from hardway.probes.placement import Instance
 
 ELECTED = ("scheduler", "controllers", "cloudcontroller", "addonmanager")
 # The metrics server keeps leader election on, because only the leader publishes its address. As the only
@@ -79,7 +80,7 @@ class Takeover:
         name = self._debugged.name
         if name == "kubelet":
             self._prefer_node()
-        instances = daemons.find(self._plan, name) if name in RUNS_ALONE else [self._debugged]
+        instances = placement.find(self._plan, name) if name in RUNS_ALONE else [self._debugged]
         for instance in instances:
             if instance.is_static_pod:
                 self._stop_static_pod(instance)
@@ -120,12 +121,12 @@ class Takeover:
         With health checks, it would close all connections after a few seconds at a breakpoint.
         """
         host = self._plan.topology.by_role("balancer")[0]
-        instance = daemons.on_host(self._plan, host, "haproxy")
+        instance = placement.on_host(self._plan, host, "haproxy")
         if instance is None or instance.is_stopped:
             return
         config = balancer.haproxy_config(self._plan.topology, host, only=self._debugged.host)
         (self._plan.root(host) / BALANCER_CONFIG.lstrip("/")).write_text(config)
-        usual = daemons.describe(self._plan, instance).arguments
+        usual = placement.describe(self._plan, instance).arguments
         arguments = [BALANCER_CONFIG if word.endswith(".cfg") else word for word in usual]
         self._stop_unit(instance)
         self._plan.control(host).call("start", unit=instance.name, arguments=arguments, has_reserved=True)
@@ -220,4 +221,4 @@ class Takeover:
                 return f"it is {unit.state} ({unit.last_exit})"
         if instance.name not in health.CHECKS:
             return None
-        return health.health_problem(self._plan, instance, daemons.describe(self._plan, instance).argv)
+        return health.health_problem(self._plan, instance, placement.describe(self._plan, instance).argv)

@@ -11,7 +11,7 @@ from deploy.access.host import HOST_ERRORS, ClusterHost
 from deploy.access.unitstatus import UnitStatus
 from deploy.bringup.finding import Finding, Topic
 from deploy.systemd import OUR_NAMES, REAL_NAMES
-from hardway.develop import health
+from hardway.probes import health
 from hardway.probes.facts import HostFacts
 from hardway.probes.layout import Layout
 from hardway.probes.units import HostUnits, is_in_service, process_of, state_of

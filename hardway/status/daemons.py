@@ -25,9 +25,9 @@ from deploy.plan.state import State
 from deploy.system import polling
 from deploy.systemd import OUR_NAMES
 from deploy.topology import ROUTER, Topology
-from hardway.develop import daemons, health, tracebacks
-from hardway.develop.daemons import Instance
+from hardway.probes import health, placement, tracebacks
 from hardway.probes.daemons import real_name
+from hardway.probes.placement import Instance
 from hardway.probes.units import AT_ONCE, HostUnits, Process, planned_arguments, process_of, works
 
 TIMEOUT = 5.0
@@ -51,7 +51,7 @@ def unhealthy(topology: Topology, state: State, hosts: Sequence[HostUnits]) -> l
             from deploy.bringup.plan import Plan  # slow to import, and most clusters have no static pods
 
             with contextlib.suppress(*HOST_ERRORS, ValueError, OSError):  # fall back to the default port
-                argv = daemons.describe(Plan(topology, state), instance).argv
+                argv = placement.describe(Plan(topology, state), instance).argv
         return health_finding(access, instance, health.check_of(name, argv))
 
     with ThreadPoolExecutor(AT_ONCE) as pool:

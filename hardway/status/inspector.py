@@ -26,14 +26,13 @@ from deploy.plan.state import State
 from deploy.system.hostenvironment import ADMIN
 from deploy.systemd import OUR_NAMES
 from deploy.topology import API_PORT, ROUTER, Host, Topology
-from hardway.develop import outdated
 from hardway.probes import throughapi, units
 from hardway.probes.daemons import log_end, problems, real_name
 from hardway.probes.layout import NEXT_STEP_OF_LAB_00, Layout, layout_of
 from hardway.probes.snapshot import Snapshot
 from hardway.probes.survey import Survey, survey
 from hardway.probes.units import HostUnits, works
-from hardway.status import certificates, daemons, images, published, quorum
+from hardway.status import certificates, daemons, images, outdated, published, quorum
 from hardway.status.report import ApiServer, NodeStatus, Report, member_row
 from kubeclient.tls import tls_context
 from pki import kubeconfig

@@ -1,13 +1,11 @@
-"""Compiles Ingress and Gateway rules as their controller does, and finds their URLs on this machine."""
+"""Compiles Ingress and Gateway rules as their controller does, and finds their port forwards."""
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 from urllib.parse import quote
 
-from apimachinery import objects as o
 from apimachinery.objects import Object
 from controllers.ingress import certificates, loadbalancers, regex
 from controllers.ingress.cache import Cache
@@ -17,19 +15,11 @@ from controllers.ingress.informers import VERSIONS
 from controllers.ingress.ingresses import SLASH_REDIRECT
 from controllers.ingress.loadbalancers import NAME, NAMESPACE
 from controllers.ingress.model import Frontend, LoadBalancer, Match, Ref, Rule, Upstream
-from controllers.ingress.plan import Plan, compute_plan
+from controllers.ingress.plan import Plan
 from controllers.ingress.snippets import OF_SERVER
-from deploy.access.api import Api, APIError, Unreachable
-from deploy.gateway import urls
+from deploy.access.api import Api, APIError
 from deploy.gateway.services import HOST_PORT, ON_LOCALHOST, Row
-from deploy.gateway.urls import NotReachable
-from deploy.plan.state import State
-from kubeclient.resources import GVR, SERVICES
-
-WAIT_TIMEOUT = 60.0  # seconds to wait for the proxy, which starts when the first Ingress is created
-POLL = 0.5
-KINDS = {"ing": "Ingress", "ingress": "Ingress", "ingresses": "Ingress"}
-KINDS |= {"httproute": "HTTPRoute", "httproutes": "HTTPRoute", "route": "HTTPRoute"}
+from kubeclient.resources import GVR
 
 
 class ListenerAddress(NamedTuple):
@@ -40,14 +30,8 @@ class ListenerAddress(NamedTuple):
     rule: Rule
 
 
-class Way(NamedTuple):
-    """A URL that is reachable from this machine, and advice on any setup that the user needs for it."""
-
-    url: str
-    advice: str = ""
-
-
-def _raise_unless_404(error: APIError) -> None:
+def raise_unless_404(error: APIError) -> None:
+    """Raise the error again, unless it says that the object or its kind does not exist."""
     if error.code != 404:
         raise error
 
@@ -60,7 +44,7 @@ def _listed(api: Api, gvr: GVR, selector: str | None) -> list[Object]:
                 "items"
             ]
         except APIError as error:
-            _raise_unless_404(error)
+            raise_unless_404(error)
         else:
             return [{**each, "apiVersion": served.api_version, "kind": gvr.kind} for each in items or ()]
     return []
@@ -95,10 +79,8 @@ def forward(rows: Sequence[Row], balancer: LoadBalancer, frontend: Frontend, hos
     return next((row for kind in kinds for row in mine if row["kind"] == kind), None)
 
 
-# -- hardway open --------------------------------------------------------------------------------------------
-
-
-def _upstreams(rule: Rule) -> list[Upstream]:
+def upstreams_of(rule: Rule) -> list[Upstream]:
+    """Return the Service ports that a rule forwards to."""
     return [to for choice in rule.choices if isinstance(to := choice.backend.destination, Upstream)]
 
 
@@ -113,119 +95,15 @@ def listeners(plan: Plan, wanted: Ref) -> Iterator[ListenerAddress]:
             return False
         if wanted.kind:
             return rule.origin == wanted
-        leads_there = wanted.key in (rule.origin.key, *(each.service for each in _upstreams(rule)))
-        return leads_there and rule.origin.kind in KINDS.values()  # a browser cannot make gRPC calls
+        leads_there = wanted.key in (rule.origin.key, *(each.service for each in upstreams_of(rule)))
+        # A browser cannot make gRPC calls.
+        return leads_there and rule.origin.kind in ("Ingress", "HTTPRoute")
 
     for balancer in plan.load_balancers:
         for frontend in balancer.frontends:
             yield from (ListenerAddress(balancer, frontend, rule) for rule in frontend.rules if fits(rule))
 
 
-def best_listener(plan: Plan, wanted: Ref) -> ListenerAddress | None:
-    """Return the rule for `wanted` that is easiest to reach from a browser, or None if there is no rule."""
-
-    def effort(place: ListenerAddress) -> tuple[int, ...]:
-        host, match = place.rule.host.name, place.rule.match
-        more = any((match.headers, match.header_patterns, match.cookies, match.query))
-        more = more or match.method not in ("", "GET")
-        # If an Ingress redirects to HTTPS, prefer its HTTPS rule.
-        detour = place.rule.origin.kind == "Ingress" and not _upstreams(place.rule)
-        return more, detour, bool(host), not host.endswith("localhost"), len(match.path), place.frontend.port
-
-    return min(listeners(plan, wanted), key=effort, default=None)
-
-
 def path_of(match: Match) -> str:
     """Return a URL path that satisfies the match. For a regular expression, use its literal prefix."""
     return (regex.literal_prefix(match.path) if match.pattern else match.path) or "/"
-
-
-def way_to(place: ListenerAddress, rows: Sequence[Row]) -> Way | None:
-    """Return the URL for a rule, or None if its port forward is not open yet."""
-    host, scheme = place.rule.host.name.replace("*", "www"), place.frontend.scheme
-    row = forward(rows, place.balancer, place.frontend, host)
-    if row is None or not row["pods"]:
-        return None
-    _, address, port = row["socket"]
-    shown = "" if (scheme, port) in (("http", 80), ("https", 443)) else f":{port}"
-    url = f"{scheme}://{host or address}{shown}{path_of(place.rule.match)}"
-    if not host or row["kind"] == ON_LOCALHOST:
-        return Way(url)
-    resolve = f"`curl --resolve {host}:{port}:{address}`, or the line `{address} {host}` in /etc/hosts"
-    return Way(url, f"{host} must resolve to {address}: use {resolve}")
-
-
-def _get(api: Api, gvr: GVR, key: str) -> Object | None:
-    try:
-        found: Object = api.get(gvr.path(*o.split_key(key)))
-    except APIError as error:
-        _raise_unless_404(error)
-        return None
-    return found
-
-
-def _wanted(api: Api, text: str) -> Ref | None:
-    """Resolve the argument of `hardway open` to an object reference.
-
-    Returns None for a Service that can be opened directly. Raises ValueError if the argument is malformed.
-    """
-    first, _, rest = text.partition("/")
-    if first in KINDS and rest:
-        # `ingress/web` could also mean the Service `web` in a namespace named `ingress`.
-        if "/" not in rest and _get(api, SERVICES, text) is not None:
-            return None
-        return Ref(KINDS[first], urls.parse_service(rest))
-    key = urls.parse_service(text)
-    service = _get(api, SERVICES, key)
-    return None if o.spec(service or {}).get("type") in ("LoadBalancer", "NodePort") else Ref("", key)
-
-
-def _pending_reason(cache: Cache, plan: Plan, place: ListenerAddress) -> str:
-    """Return the reason why a rule cannot serve requests yet, or "" if it is ready."""
-    status = o.status(cache.get(*place.rule.origin) or {})
-    # After a port conflict an Ingress has no address, although the proxy may be open on another port.
-    is_withheld = loadbalancers.conflict(cache, place.balancer.service)
-    if not (status.get("parents") or o.dig(status, "loadBalancer", "ingress") or is_withheld):
-        return "the proxy has not loaded it yet"
-    upstreams = _upstreams(place.rule)
-    return "no pod behind it is ready" if upstreams and not any(map(plan.endpoints.get, upstreams)) else ""
-
-
-def find(api: Api, state: State, text: str) -> Way | None:
-    """Wait until the Ingress or route given to `hardway open` is ready, and return its URL.
-
-    Returns None if the argument does not refer to an Ingress or route. Raises NotReachable if it cannot be
-    reached, and ValueError if the argument is malformed.
-    """
-    deadline, wanted = time.monotonic() + WAIT_TIMEOUT, None
-    try:
-        wanted = _wanted(api, text)
-        while wanted is not None:
-            plan = compute_plan(cache := read(api))
-            place = best_listener(plan, wanted)
-            if place is None and not wanted.kind:
-                return None
-            if place is None:
-                problem = "none of its rules is served" if cache.get(*wanted) else "it does not exist"
-                raise NotReachable(_refusal(wanted, problem))
-            if (rows := host_port_rows(cache)) and not place.balancer.on_nodes:
-                command = f"hardway open {NAMESPACE}/{place.balancer.service}"
-                raise NotReachable(
-                    f"{place.balancer.serves} is exposed only on node ports: `{command}` opens one"
-                )
-            problem, way = _pending_reason(cache, plan, place), way_to(place, rows or urls.reachable(state))
-            if way is not None and not problem:
-                return way
-            if time.monotonic() > deadline:
-                closed = loadbalancers.conflict(cache, place.balancer.service) or "its address is not open"
-                raise NotReachable(_refusal(place.rule.origin, problem or closed))
-            time.sleep(POLL)
-    except (Unreachable, APIError) as error:
-        if wanted is not None and wanted.kind:
-            raise NotReachable(f"{wanted}: {error}") from error
-    return None  # a Service's port forward works even while the API is down
-
-
-def _refusal(ref: Ref, problem: str) -> str:
-    namespace, name = o.split_key(ref.key)
-    return f"{ref}: {problem}; `hardway why {ref.kind.lower()}/{name} -n {namespace}` may show the cause"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import NamedTuple
 
-from hardway.tutorial.chapters import LAST
+from hardway.barecheck.chapters import LAST
 from tests.bare.hosts import FOLDER, Hosts
 
 TIMEOUT = 180

@@ -9,7 +9,7 @@ from typing import Any
 
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from hardway.tutorial.facts import (
+from hardway.barecheck.facts import (
     CONTROL_PLANE,
     FOLDER,
     NODES,

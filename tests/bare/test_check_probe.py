@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from hardway.tutorial import collect, facts, probe
-from hardway.tutorial.facts import Response
+from hardway.barecheck import collect, facts, probe
+from hardway.barecheck.facts import Response
 
 pytestmark = pytest.mark.medium
 

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from hardway.tutorial import chapters
-from hardway.tutorial.facts import CONTROL_PLANE, FOLDER, Facts
+from hardway.barecheck import chapters
+from hardway.barecheck.facts import CONTROL_PLANE, FOLDER, Facts
 from pki.profile import Usage
 from tests.bare.reader import KEY, authority, certificate, finished, kubeconfig, listing
 

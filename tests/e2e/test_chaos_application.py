@@ -14,8 +14,8 @@ import pytest
 
 from apimachinery import objects as o
 from tests.e2e.cluster import Cluster, eventually, run
-from tests.hardway.chaos.application import flaws
-from tests.hardway.chaos.application.samples import CURED, RACES, SOUND, UNSOUND, Sample, findings_of, text_of
+from tests.hardway.application import flaws
+from tests.hardway.application.samples import CURED, RACES, SOUND, UNSOUND, Sample, findings_of, text_of
 
 pytestmark = [pytest.mark.chaos, pytest.mark.own_cluster, pytest.mark.timeout(1200)]
 

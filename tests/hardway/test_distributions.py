@@ -22,7 +22,7 @@ import pytest
 from componentbase import linux
 from componentbase.version import VERSION
 from tests.e2e.cluster import run, small_topology
-from tests.hardway.chaos.application.samples import Sample, text_of
+from tests.hardway.application.samples import Sample, text_of
 from tests.hardway.conftest import git_url
 from tests.hardway.console.webdriver import chromium
 from tests.support import elsewhere

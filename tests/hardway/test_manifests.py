@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from hardway.chaos.application.inputs import manifests as chaos
+from hardway.application.inputs import manifests as chaos
 from hardway.testing import manifests
 from kubelet.config import file as kubelet
 from kubelet.pods.static import static_pod

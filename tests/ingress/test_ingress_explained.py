@@ -12,9 +12,9 @@ from controllers.ingress import classes, conditions
 from controllers.ingress.cache import Cache
 from controllers.ingress.model import Ref
 from controllers.ingress.plan import compute_plan
+from hardway.cli import ingressurl
 from hardway.probes.snapshot import Snapshot
 from hardway.trace import http
-from hardway.trace import ingress as listeners
 from hardway.trace.packet import Trace, TraceError
 from hardway.why import ingresses as why
 from kubeclient import resources as r
@@ -122,21 +122,21 @@ def test_what_cannot_be_traced_is_refused(arguments: tuple[str, ...]) -> None:
 )
 def test_the_url_that_open_prints(wanted: Ref, shift: int, url: str, advice: str) -> None:
     cache, rows = running(SHOP, ingress("any", ("", "Prefix", "/", "c")), gateway(), API, shift=shift)
-    way = listeners.way_to(listeners.best_listener(compute_plan(cache), wanted), rows)
+    way = ingressurl.way_to(ingressurl.best_listener(compute_plan(cache), wanted), rows)
     assert (way.url, advice in way.advice, bool(way.advice)) == (url, True, bool(advice))
 
 
 def test_open_takes_no_rule_for_grpc() -> None:
     calls, web = make.grpc_route("a", rule("a")), ingress("web", ("x", "Prefix", "/", "a"))
     wanted = Ref("", "default/a")
-    assert listeners.best_listener(make.planned([gateway(), calls]), wanted) is None
-    assert listeners.best_listener(make.planned([gateway(), calls, web]), wanted).rule.origin == Ref.of(web)
+    assert ingressurl.best_listener(make.planned([gateway(), calls]), wanted) is None
+    assert ingressurl.best_listener(make.planned([gateway(), calls, web]), wanted).rule.origin == Ref.of(web)
 
 
 def test_open_leads_to_a_host_port() -> None:
     cache = Cache([make.ingress_class(), make.service("a"), SHOP, proxy_pod("10.0.0.20")])
-    place = listeners.best_listener(compute_plan(cache), Ref("", "default/a"))
-    url, advice = listeners.way_to(place, listeners.host_port_rows(cache))
+    place = ingressurl.best_listener(compute_plan(cache), Ref("", "default/a"))
+    url, advice = ingressurl.way_to(place, ingressurl.host_port_rows(cache))
     assert (url, "--resolve shop.localhost:80:10.0.0.20" in advice) == ("http://shop.localhost/cart", True)
 
 

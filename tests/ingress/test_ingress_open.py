@@ -12,7 +12,7 @@ from apimachinery.objects import Object
 from controllers.ingress.model import Ref
 from controllers.ingress.plan import compute_plan
 from deploy.gateway.urls import NotReachable
-from hardway.trace import ingress as listeners
+from hardway.cli import ingressurl
 from tests.hardway.why.cluster import FakeApi
 from tests.ingress import make
 from tests.ingress.explained import ADDRESS, running
@@ -25,8 +25,8 @@ URL = "http://10.0.0.20/"
 
 @pytest.fixture(autouse=True)
 def _no_waiting_and_no_port_forwards(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(listeners, "WAIT_TIMEOUT", -1)
-    monkeypatch.setattr(listeners.urls, "reachable", lambda _: [])
+    monkeypatch.setattr(ingressurl, "WAIT_TIMEOUT", -1)
+    monkeypatch.setattr(ingressurl.urls, "reachable", lambda _: [])
 
 
 class Api(FakeApi):
@@ -41,7 +41,7 @@ def url_of(text: str, objects: list[Object], forbidden: str = "\0") -> str | Non
         make.service("b"),
         make.slice_of("a", 8080, "10.200.0.5"),
     ]
-    way = listeners.find(Api([*objects, *usual], forbidden), Mock(), text)
+    way = ingressurl.find(Api([*objects, *usual], forbidden), Mock(), text)
     return way.url if way else None
 
 
@@ -93,14 +93,14 @@ def test_only_an_ingress_needs_the_api() -> None:
 @pytest.mark.parametrize("fault", [{"problem": "the port is taken"}, {"pods": 0}, {"port": 81}])
 def test_a_broken_port_forward_is_no_way(fault: Object) -> None:
     cache, rows = running(WEB)
-    place = listeners.best_listener(compute_plan(cache), Ref.of(WEB))
-    assert listeners.way_to(place, [row | fault for row in rows]) is None
+    place = ingressurl.best_listener(compute_plan(cache), Ref.of(WEB))
+    assert ingressurl.way_to(place, [row | fault for row in rows]) is None
 
 
 @pytest.mark.parametrize("condition", [{"method": "POST"}, {"headers": make.pairs(beta="1")}])
 def test_a_rule_that_a_browser_reaches_comes_first(condition: Object) -> None:
     route = make.route("r", make.rule("a", make.prefix("/", **condition), make.prefix("/plain")))
-    place = listeners.best_listener(make.planned([make.gateway(), route]), Ref.of(route))
+    place = ingressurl.best_listener(make.planned([make.gateway(), route]), Ref.of(route))
     assert place.rule.match.path == "/plain"
 
 
@@ -127,5 +127,5 @@ def test_after_a_port_conflict_an_ingress_has_no_address_but_opens_on_another_po
     plan = make.planned([WEB, *own])
     assert plan.statuses[Ref.of(WEB)] == {"loadBalancer": {}}
     assert plan.notices == [(Ref.of(WEB), "PortConflict", "it has no address: port 80 is in use")]
-    monkeypatch.setattr(listeners.urls, "reachable", lambda _: rows)
+    monkeypatch.setattr(ingressurl.urls, "reachable", lambda _: rows)
     assert url_of("ingress/web", [WEB | {"status": {}}, *own]) == "http://127.240.1.1:8080/"

@@ -17,7 +17,7 @@ from componentbase.csi.pb import csi_pb2 as pb
 from componentbase.csi.pb import csi_pb2_grpc as stubs
 from componentbase.csi.pb import registration_pb2 as rpb
 from componentbase.csi.pb import registration_pb2_grpc as registration_stubs
-from hardway.chaos.simulation.storage.driver import SimulatedDriver, make_call
+from hardway.simulation.storage.driver import SimulatedDriver, make_call
 
 NAME = "disks.example.com"
 NODE_ID = "node-7"

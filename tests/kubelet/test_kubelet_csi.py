@@ -18,9 +18,9 @@ from componentbase.csi.volumes import attachment_name
 from componentbase.mountinfo import mounted_below, unmount
 from controllers.csidriver.app import offered
 from controllers.csidriver.store import Store
-from hardway.chaos.simulation.storage.disks import Call
-from hardway.chaos.simulation.storage.objects import NODE_LABEL, ZONE_LABEL
-from hardway.chaos.simulation.storage.services import rpc_error
+from hardway.simulation.storage.disks import Call
+from hardway.simulation.storage.objects import NODE_LABEL, ZONE_LABEL
+from hardway.simulation.storage.services import rpc_error
 from kubelet.base import pluginmanager
 from kubelet.server.stats import summary
 from kubelet.volumes import attachments, expansion, mounts, reconciler

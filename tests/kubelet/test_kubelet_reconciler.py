@@ -16,8 +16,8 @@ from componentbase import mountinfo, virtualtime
 from componentbase.clock import RealClock
 from componentbase.csi.volumes import unique_name
 from componentbase.tasks import Background
-from hardway.chaos.simulation.storage.driver import Failure, SimulatedDriver
-from hardway.chaos.simulation.storage.services import rpc_error
+from hardway.simulation.storage.driver import Failure, SimulatedDriver
+from hardway.simulation.storage.services import rpc_error
 from kubelet.objects.payload import VolumeError
 from kubelet.volumes.attachments import Attachment
 from kubelet.volumes.claims import Backing

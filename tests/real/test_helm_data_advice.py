@@ -22,12 +22,12 @@ import yaml
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from hardway.chaos.application.inputs import manifests
-from hardway.chaos.application.inputs.manifests import Application
-from hardway.chaos.application.release.release import Release
-from hardway.chaos.application.run.tracker import Tracker
-from hardway.chaos.application.verdict import data
-from hardway.chaos.application.verdict.verdict import decide
+from hardway.application.inputs import manifests
+from hardway.application.inputs.manifests import Application
+from hardway.application.release.release import Release
+from hardway.application.run.tracker import Tracker
+from hardway.application.verdict import data
+from hardway.application.verdict.verdict import decide
 from hardway.chaos.checks.observed import Observed
 from hardway.chaos.checks.record import Run
 from hardway.chaos.owned import Owned
@@ -35,8 +35,8 @@ from hardway.chaos.running.maintenance.observer import Observer
 from hardway.chaos.scenarios import schema
 from kubeclient.rest import RestClient
 from kubeclient.transport import from_kubeconfig
-from tests.hardway.chaos.application import flaws
-from tests.hardway.chaos.application.flaws import manifest
+from tests.hardway.application import flaws
+from tests.hardway.application.flaws import manifest
 from tests.real import servers
 from tests.support import needs
 from tests.support.launcher import Daemon

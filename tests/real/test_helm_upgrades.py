@@ -12,8 +12,8 @@ import yaml
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from hardway.chaos.application.inputs import manifests
-from hardway.chaos.application.release.release import Release
+from hardway.application.inputs import manifests
+from hardway.application.release.release import Release
 from hardway.chaos.checks.observed import Observed
 from hardway.chaos.objects import merge
 from hardway.chaos.owned import Owned

@@ -14,5 +14,5 @@ SARIF = Output(
 HISTORY = Output("an etcd client history of `hardway chaos`", starts_like(rb'\{"calls": \['))
 # A run that fails before its first log line starts its log with the traceback.
 LOG = Output(
-    "a log of a simulation", starts_like(rb"  set-up  |Traceback [^\n]*\n[^\n]*/chaos/simulation/runner\.py")
+    "a log of a simulation", starts_like(rb"  set-up  |Traceback [^\n]*\n[^\n]*/simulation/runner\.py")
 )

@@ -1,7 +1,7 @@
 """Executes the steps of a scenario: chooses their targets, then injects, undoes and records each fault.
 
 The schedule is independent of the load, which is either the built-in load (`running/runner.py`) or the user's
-application (`application/run/runner.py`).
+application (`hardway/application/run/runner.py`).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The interface that the runner needs from the cluster under test.
 
-`real/testbed.py` implements it for real processes, and `simulation/testbed.py` for a simulated machine. Both
-testbeds share the same scenarios, loads, checks and report.
+`real/testbed.py` implements it for real processes, and `hardway/simulation/testbed.py` for a simulated
+machine. Both testbeds share the same scenarios, loads, checks and report.
 """
 
 from __future__ import annotations

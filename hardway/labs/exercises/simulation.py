@@ -14,13 +14,13 @@ from pathlib import Path
 from hardway.chaos.catalogue import FAULTS
 from hardway.chaos.checks import expectations
 from hardway.chaos.scenarios.schema import Scenario, Step
-from hardway.chaos.simulation import debugger, images, runner, workers
-from hardway.chaos.simulation.plan import LIGHT_WORK, Plan
-from hardway.chaos.simulation.user import manifests
-from hardway.chaos.simulation.user.actions import Action
 from hardway.labs.exercises import grading
 from hardway.labs.exercises.catalogue import Exercise
 from hardway.labs.exercises.graders import raftsimulation
+from hardway.simulation import debugger, images, runner, workers
+from hardway.simulation.plan import LIGHT_WORK, Plan
+from hardway.simulation.user import manifests
+from hardway.simulation.user.actions import Action
 
 SEED = 1
 RAFT_SECONDS = 20.0  # CPU time limit for one seed of the standalone Raft simulation

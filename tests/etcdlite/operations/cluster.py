@@ -14,8 +14,8 @@ from etcdlite.client import EtcdClient, EtcdError
 from etcdlite.consensus.errors import ConfigurationError, Removed
 from etcdlite.pb import rpc_pb2 as rpc
 from etcdlite.server.server import EtcdServer
-from hardway.chaos.simulation.machine.network import Undo
-from hardway.chaos.simulation.machine.processes import Machine, Process
+from hardway.simulation.machine.network import Undo
+from hardway.simulation.machine.processes import Machine, Process
 
 
 @dataclass(eq=False)

@@ -17,8 +17,8 @@ from typing import Any
 
 from etcdlite.client import EtcdClient, EtcdError
 from etcdlite.tools.restore import Layout, Restore, restore
-from hardway.chaos.simulation.machine import patches
-from hardway.chaos.simulation.machine.processes import Machine
+from hardway.simulation.machine import patches
+from hardway.simulation.machine.processes import Machine
 from tests.etcdlite.operations.cluster import Member
 
 HOSTS = tuple("abcdef")

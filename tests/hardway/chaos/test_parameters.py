@@ -9,7 +9,7 @@ import pytest
 from hardway.chaos.catalogue import FAULTS, CatalogueError
 from hardway.chaos.scenarios import schema
 from hardway.chaos.scenarios.schema import Moment, Scenario, ScenarioError
-from hardway.chaos.simulation import options
+from hardway.simulation import options
 from tests.hardway.chaos.running.steps import step
 
 

@@ -18,7 +18,7 @@ from apimachinery.userfiles.outputs import ForeignFile, Output, starts_like
 from deploy.backup import archive
 from deploy.machines.package import Package
 from deploy.topology import Host
-from hardway.chaos.application.output import junit, sarif
+from hardway.application.output import junit, sarif
 from hardway.chaos.checks.etcd.history import History, to_json
 from hardway.chaos.reports import files, report
 from hardway.cli import machines

@@ -15,8 +15,8 @@ from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, Topology
 from hardway.cli import app, commandline, table
 from hardway.cli.context import Context
-from hardway.develop import tracebacks
 from hardway.probes import hosts as inspections
+from hardway.probes import tracebacks
 from hardway.smoke import runner
 from hardway.smoke.clients import Failed
 from hardway.trace.packet import PROXY_CONFIG, proxy_modes

@@ -15,8 +15,8 @@ import pytest
 from componentbase import log, stacks
 from deploy import ROOT
 from deploy.topology import Host
-from hardway.develop import health, tracebacks
-from hardway.develop.daemons import Instance
+from hardway.probes import health, tracebacks
+from hardway.probes.placement import Instance
 from hardway.status import daemons
 
 

@@ -9,8 +9,9 @@ from types import SimpleNamespace
 import pytest
 
 from deploy.system import preflight
-from hardway.develop import debuggee, health
-from hardway.develop.health import Check
+from hardway.develop import debuggee
+from hardway.probes import health
+from hardway.probes.health import Check
 
 DAEMON = """\
 import sys

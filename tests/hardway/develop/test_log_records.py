@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from componentbase import stacks
-from hardway.develop import tracebacks
+from hardway.probes import tracebacks
 
 FRAME = '  File "a.py", line 1, in f'
 

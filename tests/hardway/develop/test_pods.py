@@ -13,9 +13,10 @@ from apimachinery.objects import Object
 from deploy.addons.folders import Folders
 from deploy.images import origins
 from deploy.system import sources
-from hardway.develop import health, outdated
 from hardway.develop.pods import PODS, PodRestart
 from hardway.develop.restart import Restart
+from hardway.probes import health
+from hardway.status import outdated
 from ociimage import ownimages
 from pki import layout
 from tests.hardway.supervisors import MemoryPlan, running, sized

@@ -17,8 +17,9 @@ from deploy.access.control import HostDown
 from deploy.gateway.plan import ACCOUNTS_VARIABLE
 from deploy.hosts import staticpods
 from deploy.system.importcheck import BrokenCode
-from hardway.develop import daemons, debug, health
+from hardway.develop import debug
 from hardway.develop.restart import Restart
+from hardway.probes import health, placement
 from pki import layout
 from tests.hardway.status.servers import serving, tls
 from tests.hardway.supervisors import MemoryPlan, running, sized
@@ -248,8 +249,8 @@ def test_a_debugged_static_pod_has_its_manifest_and_the_variables_of_the_termina
     for name in debug.TERMINAL_VARIABLES:
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("TERM", "xterm")
-    [instance] = daemons.find(plan, "kube-scheduler")
-    unit = daemons.describe(plan, instance)
+    [instance] = placement.find(plan, "kube-scheduler")
+    unit = placement.describe(plan, instance)
     assert unit.argv == ("--a", "--b")
     expected = {"HOME": "/", "OWN": "c", "TERM": "xterm", "PYTHONPATH": str(tmp_path)}
     assert debug._environment(plan, instance, unit, tmp_path) == expected

@@ -14,8 +14,8 @@ from deploy.hosts import launch
 from deploy.images.python import loaded_files
 from deploy.plan.units import Unit
 from deploy.system import importcheck, sources
-from hardway.develop import daemons
 from hardway.develop.restart import wait_for_save
+from hardway.probes import placement
 
 FILES = {
     "daemon/__init__.py": "",
@@ -63,9 +63,9 @@ def test_the_graph_has_every_file_that_python_loads(package: str) -> None:
     assert sources.ImportGraph().used_by(package, ours) == ours
 
 
-@pytest.mark.parametrize("name", daemons.IN_ADDONS)
+@pytest.mark.parametrize("name", placement.IN_ADDONS)
 def test_the_graph_has_the_code_that_the_pod_of_an_addon_runs(name: str) -> None:
-    manifest = (ROOT / "deploy/addons" / f"{daemons.IN_ADDONS[name].addon}.yaml").read_text()
+    manifest = (ROOT / "deploy/addons" / f"{placement.IN_ADDONS[name].addon}.yaml").read_text()
     (module,) = set(re.findall(r"python3, -m, ([\w.]+)", manifest))
     path = module.replace(".", "/")
     files = [f"{path}.py"]
@@ -73,7 +73,7 @@ def test_the_graph_has_the_code_that_the_pod_of_an_addon_runs(name: str) -> None
         starter = f"{path}/__main__.py"
         (imported,) = re.findall(r"from ([\w.]+) import main", (ROOT / starter).read_text())
         files = [starter, imported.replace(".", "/") + ".py"]
-    assert sources.ImportGraph().used_by(daemons.package_in_pod(name), files) == files
+    assert sources.ImportGraph().used_by(placement.package_in_pod(name), files) == files
 
 
 @pytest.mark.parametrize("name", ["broken", "__main__"])

@@ -15,8 +15,9 @@ import pytest
 from apimachinery import objects as o
 from componentbase import wellknown
 from deploy.hosts import staticpods
-from hardway.develop import daemons, taints
+from hardway.develop import taints
 from hardway.develop.takeover import BALANCER_CONFIG, NODE_LEASES, Takeover, extra_flags
+from hardway.probes import placement
 from pki import layout
 from tests.hardway.status.servers import serving, tls
 from tests.hardway.supervisors import MemoryPlan, running, sized
@@ -29,7 +30,7 @@ NODES, OWN_TAINT = "/api/v1/nodes", {"key": "mine", "effect": "NoSchedule"}
 
 
 def take_over(plan: MemoryPlan, host: str, name: str) -> Takeover:
-    takeover = Takeover(plan, daemons.find(plan, name, plan.topology.host(host))[0])
+    takeover = Takeover(plan, placement.find(plan, name, plan.topology.host(host))[0])
     takeover.begin()
     return takeover
 

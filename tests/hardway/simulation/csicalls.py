@@ -3,8 +3,8 @@
 import grpc
 
 from componentbase.csi.pb import csi_pb2 as pb
-from hardway.chaos.simulation.storage.disks import Mode
-from hardway.chaos.simulation.storage.driver import make_call
+from hardway.simulation.storage.disks import Mode
+from hardway.simulation.storage.driver import make_call
 
 METHODS = {
     "attach": "ControllerPublishVolume",

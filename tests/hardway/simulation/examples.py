@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from random import Random
 
-from hardway.chaos.simulation.user import manifests
-from hardway.chaos.simulation.user.actions import FINALIZER
+from hardway.simulation.user import manifests
+from hardway.simulation.user.actions import FINALIZER
 from tests.hardway.simulation.states import (
     make,
     merged,

@@ -7,8 +7,8 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import TypeVar
 
-from hardway.chaos.simulation.machine import patches
-from hardway.chaos.simulation.machine.processes import Machine, Process
+from hardway.simulation.machine import patches
+from hardway.simulation.machine.processes import Machine, Process
 
 T = TypeVar("T")
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from apimachinery.objects import Object
-from hardway.chaos.simulation.changes import Change, Writer
-from hardway.chaos.simulation.judges.history import Container, History
-from hardway.chaos.simulation.judges.rules.common import DAEMONS
-from hardway.chaos.simulation.user import manifests
-from hardway.chaos.simulation.user.actions import RESOURCES
+from hardway.simulation.changes import Change, Writer
+from hardway.simulation.judges.history import Container, History
+from hardway.simulation.judges.rules.common import DAEMONS
+from hardway.simulation.user import manifests
+from hardway.simulation.user.actions import RESOURCES
 
 LONG_AGO = "1970-01-01T00:00:01Z"
 READY = [{"type": "Ready", "status": "True"}]

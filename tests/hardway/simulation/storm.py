@@ -13,10 +13,10 @@ from collections.abc import Callable
 from functools import partial
 from random import Random
 
-from hardway.chaos.simulation.cluster import SimulatedCluster, simulate
-from hardway.chaos.simulation.machine import processes
-from hardway.chaos.simulation.user.generator import generate_actions
-from hardway.chaos.simulation.user.perform import perform
+from hardway.simulation.cluster import SimulatedCluster, simulate
+from hardway.simulation.machine import processes
+from hardway.simulation.user.generator import generate_actions
+from hardway.simulation.user.perform import perform
 
 FAULTS = ("kill", "terminate", "pause", "power", "skew", "slow", "full", "block", "delay", "lose", "stall")
 

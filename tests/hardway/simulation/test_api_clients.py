@@ -15,11 +15,11 @@ import pytest
 from apimachinery import errors
 from apimachinery import objects as o
 from componentbase import tasks, virtualtime
-from hardway.chaos.simulation.changes import Change
-from hardway.chaos.simulation.judges.apiclients import ApiClients
-from hardway.chaos.simulation.judges.history import History
-from hardway.chaos.simulation.judges.responses import Query
-from hardway.chaos.simulation.judges.rules.lifecycle import PROBE
+from hardway.simulation.changes import Change
+from hardway.simulation.judges.apiclients import ApiClients
+from hardway.simulation.judges.history import History
+from hardway.simulation.judges.responses import Query
+from hardway.simulation.judges.rules.lifecycle import PROBE
 from kubeclient.rest import ConnectionFailed, WatchEvent
 from tests.hardway.simulation.states import make, merged
 

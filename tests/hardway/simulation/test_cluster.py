@@ -14,7 +14,7 @@ from apimachinery.errors import StatusError
 from apiserver.app import Server
 from controllers.app import Manager
 from etcdlite.server.server import EtcdServer
-from hardway.chaos.simulation.cluster import simulate
+from hardway.simulation.cluster import simulate
 from kubeclient.informer import Informer
 from kubeclient.resources import CONFIGMAPS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS
 from kubelet.agent import Kubelet

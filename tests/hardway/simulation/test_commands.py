@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from hardway.chaos.scenarios import schema
-from hardway.chaos.simulation import faults
 from hardway.cli import app
+from hardway.simulation import faults
 from tests.hardway.console import contrast
 from tests.hardway.console.webdriver import chromium
 

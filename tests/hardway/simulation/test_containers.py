@@ -6,7 +6,7 @@ import time
 import pytest
 
 from apimachinery import objects as o
-from hardway.chaos.simulation.cluster import simulate
+from hardway.simulation.cluster import simulate
 from kubeclient.resources import NAMESPACES, PODS
 
 pytestmark = pytest.mark.slow

@@ -10,8 +10,8 @@ import pytest
 
 from componentbase import tasks, virtualtime
 from etcdlite.pb.kv_pb2 import Event, KeyValue
-from hardway.chaos.simulation.commits import PREFIX
-from hardway.chaos.simulation.judges.etcdclients import EtcdClients
+from hardway.simulation.commits import PREFIX
+from hardway.simulation.judges.etcdclients import EtcdClients
 from tests.hardway.fakeetcd import Member, Store
 
 OLD, NEW = PREFIX + b"old", PREFIX + b"new"

@@ -8,7 +8,7 @@ import pytest
 from componentbase import tasks, virtualtime
 from etcdlite.pb.rpc_pb2 import RangeResponse
 from hardway.chaos.checks.etcd.violation import Violation
-from hardway.chaos.simulation.judges.etcdclients import READ_INTERVAL, EtcdClients
+from hardway.simulation.judges.etcdclients import READ_INTERVAL, EtcdClients
 
 LISTED_AT = 10
 

@@ -5,9 +5,9 @@ import asyncio
 import pytest
 
 from apimachinery import objects as o
-from hardway.chaos.simulation.cluster import simulate
-from hardway.chaos.simulation.storage import objects
-from hardway.chaos.simulation.storage.driver import Failure
+from hardway.simulation.cluster import simulate
+from hardway.simulation.storage import objects
+from hardway.simulation.storage.driver import Failure
 from kubeclient.resources import NODES, PERSISTENTVOLUMECLAIMS, PODS, STORAGECLASSES, VOLUMEATTACHMENTS
 
 MOUNTING = ("ControllerPublishVolume", "NodeStageVolume", "NodePublishVolume")

@@ -7,9 +7,9 @@ import pytest
 from hardway.chaos.checks.expectations import decide
 from hardway.chaos.running import campaign
 from hardway.chaos.scenarios.schema import Scenario, Step
-from hardway.chaos.simulation import images, runner, workers
-from hardway.chaos.simulation.plan import LIGHT_WORK, Plan
-from hardway.chaos.simulation.user.actions import Action
+from hardway.simulation import images, runner, workers
+from hardway.simulation.plan import LIGHT_WORK, Plan
+from hardway.simulation.user.actions import Action
 from kubelet.sync.probeworkers import ProbeCounter
 from tests.hardway.console import contrast
 from tests.hardway.console.webdriver import chromium

@@ -10,12 +10,12 @@ from random import Random
 
 import pytest
 
-from hardway.chaos.simulation import images, schedule
-from hardway.chaos.simulation.settings import Settings
-from hardway.chaos.simulation.user import manifests, stories
-from hardway.chaos.simulation.user.actions import Action
-from hardway.chaos.simulation.user.generator import BUSY, NODES, ROUND, generate_actions
-from hardway.chaos.simulation.user.script import Script
+from hardway.simulation import images, schedule
+from hardway.simulation.settings import Settings
+from hardway.simulation.user import manifests, stories
+from hardway.simulation.user.actions import Action
+from hardway.simulation.user.generator import BUSY, NODES, ROUND, generate_actions
+from hardway.simulation.user.script import Script
 
 SEEDS = 120
 

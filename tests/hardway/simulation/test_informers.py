@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hardway.chaos.simulation.judges.informers import Cache, find_stale_object, is_behind, revisions_by_key
+from hardway.simulation.judges.informers import Cache, find_stale_object, is_behind, revisions_by_key
 from kubeclient.reflector import Selection
 from kubeclient.resources import PODS
 from tests.hardway.simulation.states import Write, history_of, merged, pod

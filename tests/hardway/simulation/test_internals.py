@@ -8,8 +8,8 @@ from unittest.mock import Mock
 import jwt
 import pytest
 
-from hardway.chaos.simulation.machine import internals
-from hardway.chaos.simulation.workers import Worker
+from hardway.simulation.machine import internals
+from hardway.simulation.workers import Worker
 
 
 def expire_by_another_clock(_: object, claims: dict[str, int], *arguments: object, **options: object) -> None:

@@ -21,14 +21,14 @@ from controllers.garbage.monitors import Monitors
 from controllers.quota.controller import ResourceQuotaController
 from etcdlite.client import EtcdClient
 from etcdlite.raft import reads
-from hardway.chaos.simulation.cluster import simulate
-from hardway.chaos.simulation.judges.judges import MAX_REPEATS, Judges
-from hardway.chaos.simulation.judges.rules.catalogue import LIVENESS, SAFETY
-from hardway.chaos.simulation.runtime import SimulatedRuntime
-from hardway.chaos.simulation.user import manifests
-from hardway.chaos.simulation.user.actions import Action
-from hardway.chaos.simulation.user.generator import DEFINITION
-from hardway.chaos.simulation.user.perform import perform
+from hardway.simulation.cluster import simulate
+from hardway.simulation.judges.judges import MAX_REPEATS, Judges
+from hardway.simulation.judges.rules.catalogue import LIVENESS, SAFETY
+from hardway.simulation.runtime import SimulatedRuntime
+from hardway.simulation.user import manifests
+from hardway.simulation.user.actions import Action
+from hardway.simulation.user.generator import DEFINITION
+from hardway.simulation.user.perform import perform
 from kubeclient.rest import RestClient
 from kubeproxy.proxy import Proxy
 
@@ -107,7 +107,7 @@ def break_the_storage(patch):
 
 async def broken_during_a_partition(cluster):
     patch = pytest.MonkeyPatch()
-    patch.setattr("hardway.chaos.simulation.judges.judges.MAX_VIOLATIONS", 1000)
+    patch.setattr("hardway.simulation.judges.judges.MAX_VIOLATIONS", 1000)
     judges = Judges(cluster)
     leader = cluster.etcd_leader()
     async with judges.watching(), cluster.client(leader) as client:

@@ -5,17 +5,17 @@ from __future__ import annotations
 import pytest
 
 from apimachinery.objects import format_time
-from hardway.chaos.simulation.judges import restart
-from hardway.chaos.simulation.judges.history import Delay
-from hardway.chaos.simulation.judges.judges import STATE_INTERVAL
-from hardway.chaos.simulation.judges.rules import disks, nodes
-from hardway.chaos.simulation.judges.rules.catalogue import AFTER_A_RETRY, AT_ONCE, LIVENESS
-from hardway.chaos.simulation.judges.rules.jobs import TRACKING
-from hardway.chaos.simulation.judges.verdicts import Verdicts
-from hardway.chaos.simulation.schedule import LOST_NODE, NODE_ABSENCES
-from hardway.chaos.simulation.storage.objects import DRIVER
-from hardway.chaos.simulation.user.manifests import OUT_OF_SERVICE
-from hardway.chaos.simulation.user.script import DELAYS
+from hardway.simulation.judges import restart
+from hardway.simulation.judges.history import Delay
+from hardway.simulation.judges.judges import STATE_INTERVAL
+from hardway.simulation.judges.rules import disks, nodes
+from hardway.simulation.judges.rules.catalogue import AFTER_A_RETRY, AT_ONCE, LIVENESS
+from hardway.simulation.judges.rules.jobs import TRACKING
+from hardway.simulation.judges.verdicts import Verdicts
+from hardway.simulation.schedule import LOST_NODE, NODE_ABSENCES
+from hardway.simulation.storage.objects import DRIVER
+from hardway.simulation.user.manifests import OUT_OF_SERVICE
+from hardway.simulation.user.script import DELAYS
 from kubeproxy.rules import Chain, DnatSpread, Hook, Rule, RuleSet, Target
 from tests.hardway.simulation.examples import (
     AGENT,

@@ -25,7 +25,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from componentbase import metrics, tasks
 from componentbase.virtualtime import EPOCH
-from hardway.chaos.simulation.machine import patches
+from hardway.simulation.machine import patches
 from tests.hardway.simulation.machines import run, spawn
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from apimachinery import atomicfile
 from etcdlite.wal.disk import PosixDisk
-from hardway.chaos.simulation.machine.disk import SECTOR
+from hardway.simulation.machine.disk import SECTOR
 from tests.hardway.simulation.machines import run, spawn
 
 OLD, NEW, ZEROS = b"o" * SECTOR, b"n" * SECTOR, bytes(SECTOR)

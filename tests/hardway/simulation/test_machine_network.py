@@ -9,8 +9,8 @@ import time
 import pytest
 
 from componentbase import tlsutil
-from hardway.chaos.simulation.daemons import make_topology
-from hardway.chaos.simulation.machine.tcp import WINDOW
+from hardway.simulation.daemons import make_topology
+from hardway.simulation.machine.tcp import WINDOW
 from pki import layout
 from tests.hardway.simulation.machines import run, spawn
 

@@ -15,7 +15,7 @@ from functools import partial
 import pytest
 
 from componentbase import features, gates, metrics, series
-from hardway.chaos.simulation.machine import patches, processes
+from hardway.simulation.machine import patches, processes
 from tests.hardway.simulation.machines import run, spawn
 
 

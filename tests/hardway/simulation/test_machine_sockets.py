@@ -13,8 +13,8 @@ from typing import ClassVar
 import pytest
 
 from deploy.topology import API_PORT
-from hardway.chaos.simulation import balancer
-from hardway.chaos.simulation.machine.transport import HIGH_WATER
+from hardway.simulation import balancer
+from hardway.simulation.machine.transport import HIGH_WATER
 from tests.hardway.simulation.machines import run, spawn
 
 

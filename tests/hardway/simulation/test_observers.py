@@ -8,18 +8,18 @@ from types import SimpleNamespace
 import pytest
 
 from apiserver.storage.cacher import Cacher
-from hardway.chaos.simulation import detection
-from hardway.chaos.simulation.changes import Writer
-from hardway.chaos.simulation.commits import Finished, Traffic
-from hardway.chaos.simulation.judges import restart
-from hardway.chaos.simulation.judges.delays import Delays
-from hardway.chaos.simulation.judges.history import Leader
-from hardway.chaos.simulation.judges.storage import StorageJudge
-from hardway.chaos.simulation.machine.taps import CANCELLED
-from hardway.chaos.simulation.situations import Situation
-from hardway.chaos.simulation.storage.driver import ATTACH, DETACH
-from hardway.chaos.simulation.storage.objects import SIDECARS
-from hardway.chaos.simulation.user.actions import ADMITTED
+from hardway.simulation import detection
+from hardway.simulation.changes import Writer
+from hardway.simulation.commits import Finished, Traffic
+from hardway.simulation.judges import restart
+from hardway.simulation.judges.delays import Delays
+from hardway.simulation.judges.history import Leader
+from hardway.simulation.judges.storage import StorageJudge
+from hardway.simulation.machine.taps import CANCELLED
+from hardway.simulation.situations import Situation
+from hardway.simulation.storage.driver import ATTACH, DETACH
+from hardway.simulation.storage.objects import SIDECARS
+from hardway.simulation.user.actions import ADMITTED
 from kubeclient.reflector import Reflector, Selection
 from kubeclient.resources import EVENTS, PODS
 from tests.hardway.simulation.examples import (

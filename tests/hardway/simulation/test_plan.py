@@ -18,16 +18,16 @@ from hardway.chaos import targets
 from hardway.chaos.checks.record import Run, Simulated
 from hardway.chaos.overlaps import Overlap
 from hardway.chaos.scenarios import schema
-from hardway.chaos.simulation import faults
-from hardway.chaos.simulation.judges.verdicts import RECOVERY
-from hardway.chaos.simulation.options import format_numbers, parse_numbers
-from hardway.chaos.simulation.plan import generate_events, generate_plan
-from hardway.chaos.simulation.schedule import generate_faults
-from hardway.chaos.simulation.settings import Settings
-from hardway.chaos.simulation.shrink import Numbers, Shrinker
-from hardway.chaos.simulation.user.manifests import OUT_OF_SERVICE
 from hardway.chaos.targets import Target
 from hardway.cli import app
+from hardway.simulation import faults
+from hardway.simulation.judges.verdicts import RECOVERY
+from hardway.simulation.options import format_numbers, parse_numbers
+from hardway.simulation.plan import generate_events, generate_plan
+from hardway.simulation.schedule import generate_faults
+from hardway.simulation.settings import Settings
+from hardway.simulation.shrink import Numbers, Shrinker
+from hardway.simulation.user.manifests import OUT_OF_SERVICE
 
 SCHEDULES = [generate_faults(Random(seed), 120, Settings()) for seed in range(200)]
 

@@ -9,7 +9,7 @@ from etcdlite.raft.log import Log
 from etcdlite.raft.node import Ready
 from etcdlite.raft.state import Raft, RaftConfig, ReadState
 from etcdlite.raft.types import ConfState, Entry, EntryKind, HardState, Role
-from hardway.chaos.simulation.judges.raft import RaftJudge
+from hardway.simulation.judges.raft import RaftJudge
 
 
 class Members:

@@ -11,7 +11,7 @@ from etcdlite.raft.node import RawNode
 from etcdlite.raft.state import RaftConfig
 from etcdlite.raft.types import ConfState, SnapshotMeta
 from hardway.chaos.checks import elections
-from hardway.chaos.simulation.rafttrace import STEPS_AFTER_WIN, RaftTrace
+from hardway.simulation.rafttrace import STEPS_AFTER_WIN, RaftTrace
 from tests.support import virtualsleep
 
 HOSTS = {1: "a", 2: "b", 3: "c"}

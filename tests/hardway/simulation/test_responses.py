@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from hardway.chaos.simulation.judges import restart
-from hardway.chaos.simulation.judges.history import describe
-from hardway.chaos.simulation.judges.responses import Query, Read, WatchStep, Write
+from hardway.simulation.judges import restart
+from hardway.simulation.judges.history import describe
+from hardway.simulation.judges.responses import Query, Read, WatchStep, Write
 from tests.hardway.simulation.states import container, history_of, make, merged, node, pod
 
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from hardway.chaos.checks.cases import Case
-from hardway.chaos.simulation.judges.history import KEPT_CHANGES
-from hardway.chaos.simulation.judges.rules.catalogue import LIVENESS, RULES, SAFETY
-from hardway.chaos.simulation.judges.rules.jobs import TRACKING
-from hardway.chaos.simulation.judges.verdicts import Verdicts
-from hardway.chaos.simulation.user import manifests
-from hardway.chaos.simulation.user.actions import WEBHOOK
+from hardway.simulation.judges.history import KEPT_CHANGES
+from hardway.simulation.judges.rules.catalogue import LIVENESS, RULES, SAFETY
+from hardway.simulation.judges.rules.jobs import TRACKING
+from hardway.simulation.judges.verdicts import Verdicts
+from hardway.simulation.user import manifests
+from hardway.simulation.user.actions import WEBHOOK
 from tests.hardway.simulation.examples import (
     AGENT,
     AUTOSCALER,

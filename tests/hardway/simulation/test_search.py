@@ -16,11 +16,11 @@ from hardway.chaos.checks import elections
 from hardway.chaos.checks.cases import Tally
 from hardway.chaos.checks.elections import Election, Member, RaftStep
 from hardway.chaos.checks.record import CheckResult, Run, Simulated
-from hardway.chaos.simulation import commands, search
-from hardway.chaos.simulation.frozen import FrozenStore
-from hardway.chaos.simulation.plan import generate_plan
-from hardway.chaos.simulation.situations import Situation
 from hardway.cli import app
+from hardway.simulation import commands, search
+from hardway.simulation.frozen import FrozenStore
+from hardway.simulation.plan import generate_plan
+from hardway.simulation.situations import Situation
 
 LENGTH = 3
 

@@ -14,13 +14,13 @@ import pytest
 
 from componentbase.wellknown import API_PORT, ETCD_PEER_PORT
 from hardway.chaos.catalogue import SCHEDULABLE
-from hardway.chaos.simulation.cluster import simulate
-from hardway.chaos.simulation.faults import SIMULATED, Faults
-from hardway.chaos.simulation.judges.judges import MAX_REPEATS, Judges
-from hardway.chaos.simulation.user import manifests
-from hardway.chaos.simulation.user.actions import RESOURCES, Action
-from hardway.chaos.simulation.user.perform import perform
 from hardway.chaos.targets import Target
+from hardway.simulation.cluster import simulate
+from hardway.simulation.faults import SIMULATED, Faults
+from hardway.simulation.judges.judges import MAX_REPEATS, Judges
+from hardway.simulation.user import manifests
+from hardway.simulation.user.actions import RESOURCES, Action
+from hardway.simulation.user.perform import perform
 
 pytestmark = [pytest.mark.medium, pytest.mark.timeout(300)]
 CONTROLLER, WORKER = "controller-0", "worker-0"

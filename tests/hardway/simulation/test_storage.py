@@ -4,11 +4,11 @@ import asyncio
 
 import pytest
 
-from hardway.chaos.simulation.cluster import simulate
-from hardway.chaos.simulation.node import Hardware
-from hardway.chaos.simulation.storage import objects
-from hardway.chaos.simulation.storage.disks import Mode
-from hardway.chaos.simulation.storage.driver import Failure, SimulatedDriver
+from hardway.simulation.cluster import simulate
+from hardway.simulation.node import Hardware
+from hardway.simulation.storage import objects
+from hardway.simulation.storage.disks import Mode
+from hardway.simulation.storage.driver import Failure, SimulatedDriver
 from kubeclient.resources import NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, STORAGECLASSES
 from tests.hardway.simulation.csicalls import send
 

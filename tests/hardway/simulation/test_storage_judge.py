@@ -10,13 +10,13 @@ from componentbase.csi.pb.csi_pb2 import NodeUnpublishVolumeRequest
 from componentbase.csi.volumes import State
 from controllers.attachdetach import AttachDetachController
 from controllers.volumes import attachments
-from hardway.chaos.simulation.cluster import simulate
-from hardway.chaos.simulation.judges.judges import Judges
-from hardway.chaos.simulation.storage.driver import Failure
-from hardway.chaos.simulation.storage.objects import storage_class
-from hardway.chaos.simulation.user import manifests
-from hardway.chaos.simulation.user.actions import Action
-from hardway.chaos.simulation.user.perform import perform
+from hardway.simulation.cluster import simulate
+from hardway.simulation.judges.judges import Judges
+from hardway.simulation.storage.driver import Failure
+from hardway.simulation.storage.objects import storage_class
+from hardway.simulation.user import manifests
+from hardway.simulation.user.actions import Action
+from hardway.simulation.user.perform import perform
 from kubelet.volumes import states
 
 pytestmark = pytest.mark.slow

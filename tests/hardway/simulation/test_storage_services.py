@@ -13,9 +13,9 @@ from componentbase import tasks, virtualtime
 from componentbase.csi.pb import csi_pb2 as pb
 from controllers.options import Options
 from controllers.volumes.model import SELECTED_NODE
-from hardway.chaos.simulation.storage import objects, services, sidecars
-from hardway.chaos.simulation.storage.disks import Mode
-from hardway.chaos.simulation.storage.driver import ATTACH, DETACH, Failure, SimulatedDriver, make_call
+from hardway.simulation.storage import objects, services, sidecars
+from hardway.simulation.storage.disks import Mode
+from hardway.simulation.storage.driver import ATTACH, DETACH, Failure, SimulatedDriver, make_call
 from kubeclient import resources as r
 from kubeclient.manager.loops import run_controllers
 from kubeclient.rest import RestClient, Target

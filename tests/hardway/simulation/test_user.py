@@ -9,9 +9,9 @@ from random import Random
 
 import pytest
 
-from hardway.chaos.simulation.detection import aim
-from hardway.chaos.simulation.user.actions import Action, Verb
-from hardway.chaos.simulation.user.generator import BUSY, ROUND, WORKLOADS, generate_actions
+from hardway.simulation.detection import aim
+from hardway.simulation.user.actions import Action, Verb
+from hardway.simulation.user.generator import BUSY, ROUND, WORKLOADS, generate_actions
 from tests.hardway.simulation.states import history_of, make, pod
 
 

@@ -12,14 +12,14 @@ import pytest
 from hardway.chaos.checks import elections
 from hardway.chaos.checks.expectations import decide
 from hardway.chaos.scenarios import schema
-from hardway.chaos.simulation import runner
-from hardway.chaos.simulation.judges.rules.catalogue import RULES
-from hardway.chaos.simulation.plan import Plan
-from hardway.chaos.simulation.settings import Settings
-from hardway.chaos.simulation.situations import Situation
-from hardway.chaos.simulation.storage.objects import storage_class
-from hardway.chaos.simulation.user import manifests
-from hardway.chaos.simulation.user.actions import WEBHOOK, Action
+from hardway.simulation import runner
+from hardway.simulation.judges.rules.catalogue import RULES
+from hardway.simulation.plan import Plan
+from hardway.simulation.settings import Settings
+from hardway.simulation.situations import Situation
+from hardway.simulation.storage.objects import storage_class
+from hardway.simulation.user import manifests
+from hardway.simulation.user.actions import WEBHOOK, Action
 
 pytestmark = [pytest.mark.medium, pytest.mark.timeout(300)]
 

@@ -20,7 +20,7 @@ from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, Topology, load
 from hardway.cli import status, why
 from hardway.cli.context import Context
-from hardway.develop import health
+from hardway.probes import health
 from hardway.status.inspector import Inspector
 from kubeclient.resources import NODES
 from pki import layout

@@ -9,14 +9,14 @@ from dataclasses import replace
 import pytest
 
 from componentbase import virtualtime
-from hardway.chaos.application.verdict import verdict
+from hardway.application.verdict import verdict
 from hardway.chaos.checks import paths
 from hardway.chaos.checks.expectations import decide
 from hardway.chaos.checks.record import NOT_UNDONE, PathGap
 from hardway.chaos.real.paths import Mesh
+from tests.hardway.application.records import record
+from tests.hardway.application.samples import Sample
 from tests.hardway.chaos import runs
-from tests.hardway.chaos.application.records import record
-from tests.hardway.chaos.application.samples import Sample
 
 
 def gap(start: float, end: float, ends: tuple[str, str] = runs.WORKERS) -> PathGap:

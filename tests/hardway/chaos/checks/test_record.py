@@ -12,8 +12,8 @@ from hardway.chaos.checks.gaps import Interval
 from hardway.chaos.checks.journal import KEPT, Journal, Write
 from hardway.chaos.checks.observed import NEVER, Membership, Period, PodHistory, join_outages, overlaps
 from hardway.chaos.checks.record import NOT_UNDONE, CpuSample, Sample, Simulated, leaders
+from tests.hardway.application.cases import Case
 from tests.hardway.chaos import runs
-from tests.hardway.chaos.application.cases import Case
 
 
 @pytest.mark.parametrize(

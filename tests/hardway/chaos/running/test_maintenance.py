@@ -5,19 +5,19 @@ from __future__ import annotations
 import pytest
 
 from apimachinery import objects as o
-from hardway.chaos.application.release.release import Release
-from hardway.chaos.application.run.tracker import Tracker
-from hardway.chaos.application.simulated.cluster import QUIET_CONTROLLER
+from hardway.application.release.release import Release
+from hardway.application.run.tracker import Tracker
+from hardway.application.simulated.cluster import QUIET_CONTROLLER
 from hardway.chaos.faults.fault import FaultError
 from hardway.chaos.owned import Owned
 from hardway.chaos.running.maintenance.faults import RESTARTED_AT, Maintenance, set_cordon
 from hardway.chaos.running.maintenance.observer import Observer
-from hardway.chaos.simulation.cluster import simulate
+from hardway.simulation.cluster import simulate
 from kubeclient import resources as r
+from tests.hardway.application import flaws
+from tests.hardway.application.cases import budget, in_shop, version
+from tests.hardway.application.samples import Sample
 from tests.hardway.chaos import runs
-from tests.hardway.chaos.application import flaws
-from tests.hardway.chaos.application.cases import budget, in_shop, version
-from tests.hardway.chaos.application.samples import Sample
 from tests.hardway.chaos.running.steps import step
 
 pytestmark = [pytest.mark.medium, pytest.mark.timeout(300)]

@@ -15,8 +15,8 @@ from hardway.chaos.checks.record import Strike
 from hardway.chaos.running.maintenance import workloads
 from hardway.chaos.running.maintenance.observer import Observer
 from hardway.why.chain import Ref
+from tests.hardway.application.cases import in_shop, rows
 from tests.hardway.chaos import runs
-from tests.hardway.chaos.application.cases import in_shop, rows
 
 SET = in_shop(
     "apps/v1",

@@ -7,7 +7,7 @@ import yaml
 
 from hardway.chaos.running import preflight
 from hardway.chaos.scenarios import schema
-from hardway.chaos.simulation.faults import PlannedCluster
+from hardway.simulation.faults import PlannedCluster
 
 CLUSTER = PlannedCluster.with_workers()
 

@@ -26,7 +26,7 @@ from hardway.chaos.checks.record import Run
 from hardway.chaos.running import campaign
 from hardway.chaos.scenarios import schema
 from hardway.chaos.scenarios.schema import Scenario
-from hardway.chaos.simulation import options
+from hardway.simulation import options
 from tests.hardway.chaos.scenarios.generate import generate
 from tests.hardway.chaos.scenarios.series import run_series
 from tests.robustness import broken

@@ -15,8 +15,8 @@ from deploy.systemd import REAL_NAMES
 from hardway.chaos import targets
 from hardway.chaos.catalogue import CLUSTER, FAULTS, MAINTENANCE, RELEASES, SCHEDULABLE, Entry, Parameter
 from hardway.chaos.scenarios import schema
-from hardway.chaos.simulation import faults
-from hardway.chaos.simulation.daemons import UNITS
+from hardway.simulation import faults
+from hardway.simulation.daemons import UNITS
 
 Document = dict[str, Any]
 

@@ -13,11 +13,11 @@ from hardway.chaos.checks.expectations import decide
 from hardway.chaos.checks.record import CheckResult, Run, Simulated
 from hardway.chaos.running.runner import Execution
 from hardway.chaos.scenarios.schema import Scenario
-from hardway.chaos.simulation.cluster import SimulatedCluster, simulate
-from hardway.chaos.simulation.judges.judges import Judges
-from hardway.chaos.simulation.rafttrace import RaftTrace
-from hardway.chaos.simulation.runner import POLL
-from hardway.chaos.simulation.testbed import SimulatedTestbed
+from hardway.simulation.cluster import SimulatedCluster, simulate
+from hardway.simulation.judges.judges import Judges
+from hardway.simulation.rafttrace import RaftTrace
+from hardway.simulation.runner import POLL
+from hardway.simulation.testbed import SimulatedTestbed
 
 
 async def _until_violation(execution: Execution, judges: Judges) -> Run:

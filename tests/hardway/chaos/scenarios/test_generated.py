@@ -10,7 +10,7 @@ import pytest
 from hardway.chaos import targets
 from hardway.chaos.catalogue import MAINTENANCE, RELEASES
 from hardway.chaos.scenarios import schema
-from hardway.chaos.simulation.faults import SIMULATED
+from hardway.simulation.faults import SIMULATED
 from tests.hardway.chaos.scenarios.generate import generate
 from tests.support.launcher import ROOT
 

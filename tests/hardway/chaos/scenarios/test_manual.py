@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from hardway.chaos.scenarios import schema
-from hardway.chaos.simulation import faults
+from hardway.simulation import faults
 from tests.support.launcher import ROOT
 
 # From its `name` to the end of its block, which is fenced, indented, or a here-document.

@@ -21,11 +21,11 @@ from hardway.chaos.checks.expectations import decide
 from hardway.chaos.checks.record import Run, Simulated
 from hardway.chaos.running.runner import Execution
 from hardway.chaos.scenarios import schema
-from hardway.chaos.simulation.cluster import SimulatedCluster, simulate
-from hardway.chaos.simulation.judges.judges import Judges
-from hardway.chaos.simulation.rafttrace import RaftTrace
-from hardway.chaos.simulation.runtime import Container
-from hardway.chaos.simulation.testbed import SimulatedTestbed
+from hardway.simulation.cluster import SimulatedCluster, simulate
+from hardway.simulation.judges.judges import Judges
+from hardway.simulation.rafttrace import RaftTrace
+from hardway.simulation.runtime import Container
+from hardway.simulation.testbed import SimulatedTestbed
 from kubeclient.resources import PODS
 
 Outage = Callable[[SimulatedCluster], Awaitable[None]]

@@ -6,7 +6,7 @@ import copy
 from typing import Any
 
 from apimachinery.objects import Object, format_time
-from hardway.chaos.simulation.judges.history import LAG, History
+from hardway.simulation.judges.history import LAG, History
 from tests.hardway.simulation.states import NOW, RUNNING, Write, history_of, merged
 
 IGNORED, ACCEPTED, EXCUSED = "<not a case>", "<accepted>", "<excused>"

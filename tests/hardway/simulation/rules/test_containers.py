@@ -6,8 +6,8 @@ from functools import partial
 
 import pytest
 
-from hardway.chaos.simulation import images
-from hardway.chaos.simulation.judges.rules import containers, programs
+from hardway.simulation import images
+from hardway.simulation.judges.rules import containers, programs
 from tests.hardway.simulation.examples import CLAIM, JOB, POD, SET, behaving
 from tests.hardway.simulation.rules.judging import (
     ACCEPTED,

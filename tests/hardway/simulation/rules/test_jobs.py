@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from hardway.chaos.simulation.judges.rules import cronjobs, jobs
+from hardway.simulation.judges.rules import cronjobs, jobs
 from tests.hardway.simulation.examples import CRON, JOB
 from tests.hardway.simulation.rules.judging import (
     ACCEPTED,

@@ -7,11 +7,11 @@ from functools import partial
 
 import pytest
 
-from hardway.chaos.simulation.judges.history import Leader
-from hardway.chaos.simulation.judges.rules import admission, leaders, lifecycle
-from hardway.chaos.simulation.storage.objects import DRIVER, SIDECARS
-from hardway.chaos.simulation.user import manifests
-from hardway.chaos.simulation.user.actions import ADMITTED, WEBHOOK
+from hardway.simulation.judges.history import Leader
+from hardway.simulation.judges.rules import admission, leaders, lifecycle
+from hardway.simulation.storage.objects import DRIVER, SIDECARS
+from hardway.simulation.user import manifests
+from hardway.simulation.user.actions import ADMITTED, WEBHOOK
 from tests.hardway.simulation.examples import (
     CLAIM,
     HEARTBEAT,

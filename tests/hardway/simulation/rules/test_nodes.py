@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from hardway.chaos.simulation.judges.rules import nodes, services
+from hardway.simulation.judges.rules import nodes, services
 from kubeproxy.rules import Chain, DnatSpread, Hook, Rule, RuleSet, Target
 from tests.hardway.simulation.examples import HEARTBEAT, POD, PORTS, SERVICE, SILENT, SLICE, TAINTED
 from tests.hardway.simulation.rules.judging import (

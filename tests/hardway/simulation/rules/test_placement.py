@@ -6,9 +6,9 @@ from functools import partial
 
 import pytest
 
-from hardway.chaos.simulation.judges.rules import common, placement, scheduling
-from hardway.chaos.simulation.user.actions import ORIGIN
-from hardway.chaos.simulation.user.manifests import HOSTNAME, REQUIRED, ZONE
+from hardway.simulation.judges.rules import common, placement, scheduling
+from hardway.simulation.user.actions import ORIGIN
+from hardway.simulation.user.manifests import HOSTNAME, REQUIRED, ZONE
 from tests.hardway.simulation.examples import CLAIM, OWNER, POD, SERVICE, SET, TAINTED, VOLUME
 from tests.hardway.simulation.rules.judging import (
     ACCEPTED,

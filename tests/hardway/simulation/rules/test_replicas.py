@@ -6,8 +6,8 @@ from functools import partial
 
 import pytest
 
-from hardway.chaos.simulation.judges.history import Delay
-from hardway.chaos.simulation.judges.rules import autoscalers, budgets, replicas
+from hardway.simulation.judges.history import Delay
+from hardway.simulation.judges.rules import autoscalers, budgets, replicas
 from tests.hardway.simulation.examples import (
     AUTOSCALER,
     BUDGET,

@@ -6,8 +6,8 @@ from functools import partial
 
 import pytest
 
-from hardway.chaos.simulation.judges.rules import daemonsets, nodes, statefulsets
-from hardway.chaos.simulation.user.manifests import REQUIRED
+from hardway.simulation.judges.rules import daemonsets, nodes, statefulsets
+from hardway.simulation.user.manifests import REQUIRED
 from tests.hardway.simulation.examples import AGENT, DB, TAINTED, revision_of, up_to_date
 from tests.hardway.simulation.rules.judging import (
     ACCEPTED,

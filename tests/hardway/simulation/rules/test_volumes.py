@@ -6,9 +6,9 @@ from functools import partial
 
 import pytest
 
-from hardway.chaos.simulation.judges.rules import disks, progress, volumes
-from hardway.chaos.simulation.storage.objects import DRIVER
-from hardway.chaos.simulation.user.manifests import HOSTNAME, OUT_OF_SERVICE
+from hardway.simulation.judges.rules import disks, progress, volumes
+from hardway.simulation.storage.objects import DRIVER
+from hardway.simulation.user.manifests import HOSTNAME, OUT_OF_SERVICE
 from tests.hardway.simulation.examples import CLAIM, HELD, ONE_GIB, OWNER, POD, SET, SILENT, VOLUME
 from tests.hardway.simulation.rules.judging import (
     ACCEPTED,
