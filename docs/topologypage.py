@@ -41,7 +41,7 @@ CHANGES = """
 `hardway up` either applies a change, or refuses it without changing anything, and lists the commands that
 each changed field requires. `down` keeps the cluster's objects and volumes, and `clean` deletes them. On
 [machines](machines.md), `up` installs a change on one host after another.
-To [remove a worker](configure.md#add-and-remove-a-worker), you need `hardway down` and `hardway up`.
+To [remove a worker](workers.md#with-your-own-topology-file), you need `hardway down` and `hardway up`.
 
 | a change of | needs |
 | --- | --- |

@@ -2,7 +2,7 @@
 
 As under systemd or ssh, almost nothing is inherited, because the variables of the user's shell describe the
 machine. `TMPDIR` names a folder that a host does not have, `CONTAINERD_ADDRESS` and `KUBECONFIG` lead to
-other servers, and a proxy cannot reach the cluster's addresses. docs/install.md lists the exceptions.
+other servers, and a proxy cannot reach the cluster's addresses. docs/hosts.md lists the exceptions.
 """
 
 from __future__ import annotations

@@ -212,7 +212,7 @@ NETWORK = Record(
     Field("services", RANGE, USUAL_SERVICES,
           meaning="The cluster IPs of Services."),
     Field("ipFamily", Choice(IP_FAMILIES), IP_FAMILIES[0],
-          meaning="`dual` gives hosts, pods and Services [IPv6 too](nodes.md#dual-stack)."),
+          meaning="`dual` gives hosts, pods and Services [IPv6 too](network.md#dual-stack)."),
     Field("ipv6", IPV6, {}, meaning="The IPv6 ranges, used with `ipFamily: dual`."),
     Field("clusterDNS", ADDRESS, None, usually="the tenth address of `services`",
           meaning="The address of the cluster DNS Service."),
@@ -224,18 +224,18 @@ NETWORK = Record(
           "loopback that depends on `name`: 127.240.1.0/27 for `lab`."),
     Field("proxyMode", Choice(PROXY_MODES), PROXY_MODES[0],
           meaning="How kube-proxy forwards Service traffic. Use `none` to install [your own "
-              "proxy](nodes.md#add-ons-of-your-own)."),
+              "proxy](addons.md#replace-a-built-in-part)."),
     Field("ipvsScheduler", Choice(SCHEDULERS), USUAL_SCHEDULER,
-          meaning="How [IPVS](nodes.md#ipvs) chooses an endpoint, with `proxyMode: ipvs`."),
+          meaning="How [IPVS](network.md#ipvs) chooses an endpoint, with `proxyMode: ipvs`."),
     Field("podNetwork", Choice(POD_NETWORKS), POD_NETWORKS[0],
           meaning="How traffic travels between pods on different nodes. `overlay` encapsulates it in UDP "
-              "(VXLAN). Use `none` to install [your own pod network](nodes.md#add-ons-of-your-own)."),
+              "(VXLAN). Use `none` to install [your own pod network](addons.md#replace-a-built-in-part)."),
     Field("outside", Choice(OUTSIDE), OUTSIDE[0],
           meaning="What pods and hosts can reach outside the cluster: whatever this machine can, or nothing. "
           "`HARDWAY_OUTSIDE=none` turns egress off, whatever the file says."),
     Field("outsideAllow", ListOf(Choice(GUARDED)), (),
           meaning="Also allow access to the machine's loopback services, 169.254.0.0/16 (cloud metadata), "
-              "or the machine's [iSCSI initiator](nodes.md#iscsi)."),
+              "or the machine's [iSCSI initiator](storage.md#iscsi)."),
 )
 ADDONS = Record(
     Field("dns", Switch(), True, meaning="The cluster DNS server."),
@@ -297,7 +297,7 @@ TOPOLOGY = Record(
           meaning="The address plan. Its ranges must not overlap."),
     Field("addons", ADDONS, {},
           meaning="`false` disables a built-in add-on, so that you can install [your "
-              "own](nodes.md#add-ons-of-your-own)."),
+              "own](addons.md#replace-a-built-in-part)."),
     Field("outside", Parsed("address:port", _address_and_port), None,
           usually="`127.0.0.1:6443`; without `hosts`, the address that `--name` would choose; on machines, "
               "port 6443 of the balancer",
@@ -310,7 +310,8 @@ TOPOLOGY = Record(
           meaning="The container runtime. `auto` selects containerd if Hardway runs as root and its "
               "packages are installed, and otherwise `embedded`."),
     Field("runtimeClasses", MapOf(HANDLER, Text("a lower-case label", LABEL), "NAME"), {},
-          meaning="[More runtimes](nodes.md#other-runtimes). Each gets a handler and a RuntimeClass."),
+          meaning="[More runtimes](configure.md#add-a-container-runtime). Each gets a handler and a "
+              "RuntimeClass."),
     Field("controlPlane", Choice(CONTROL_PLANES), CONTROL_PLANES[0],
           meaning="`pods` runs the control plane daemons as static pods, as kubeadm does."),
     Field("tracing", Switch(), False,
@@ -327,9 +328,9 @@ TOPOLOGY = Record(
     Field("registries", MapOf(REGISTRY_ENTRY, Text("a host, with its port if it has one", REGISTRY), "HOST"),
           {}, meaning="The endpoints of image registries, keyed by the registry name in image references."),
     Field("hostPorts", ListOf(HOST_PORT), (),
-          meaning="[Host ports](nodes.md#from-your-machine-to-a-pod) to publish on this machine."),
+          meaning="[Host ports](network.md#from-your-machine-to-a-pod) to publish on this machine."),
     Field("shares", ListOf(SHARE), (),
-          meaning="[Folders of this machine](applications.md#folders-and-hostpath) to mount on the hosts."),
+          meaning="[Folders of this machine](storage.md#folders-and-hostpath) to mount on the hosts."),
     Field("units", UNIT_CHANGES, {},
           meaning="Overrides for the [daemons](hosts.md) on all hosts."),
     Field("kubelet", MapOf(Anything(), Text(), "FIELD"), {},

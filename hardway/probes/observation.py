@@ -196,7 +196,7 @@ class Observation:
             yield Finding(topic, end.host, text, fatal=False)
         else:
             text = f"{name} is not enforced: the kernel has no rule that isolates pod {end.pod}"
-            fix = "A running policy agent repairs this within 30 s. See docs/nodes.md#networkpolicies."
+            fix = "A running policy agent repairs this within 30 s. See docs/network.md#networkpolicies."
             yield self._blame(Finding(topic, end.host, text, fix), POLICY_AGENT, PROXY)
 
     def _outdated_policies(self, end: End, direction: str) -> Iterator[Finding]:

@@ -1,6 +1,6 @@
 """The CIS Kubernetes Benchmark as tables: the checked flags, files and settings, and their expected values.
 
-The numbers are those of version 1.12 (see docs/security.md). The tests use the tables for a planned cluster
+The numbers are those of version 1.12 (see docs/reports.md). The tests use the tables for a planned cluster
 (`test_benchmark.py`) and for a running one (`tests/e2e/test_security.py`).
 """
 

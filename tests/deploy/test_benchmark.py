@@ -87,7 +87,8 @@ def checks(text: str) -> list[str]:
 
 
 def test_the_page_lists_every_check_once() -> None:
-    passed, _, others = (ROOT / "docs/security.md").read_text().partition("checks do not apply")
+    section = (ROOT / "docs/reports.md").read_text().partition("## CIS benchmark")[2]
+    passed, _, others = section.partition("checks do not apply")
     everything = [f"{group}.{number}" for group, size in SIZES.items() for number in range(1, size + 1)]
     assert sorted(checks(passed) + checks(others)) == sorted(everything)
     tables = (benchmark.FLAGS, benchmark.FILES, benchmark.SETTINGS)

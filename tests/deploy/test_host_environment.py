@@ -62,7 +62,7 @@ def test_a_forked_daemon_keeps_neither_the_zone_nor_the_variables_of_the_shell()
 
 
 def test_the_manual_lists_them() -> None:
-    page = (ROOT / "docs/install.md").read_text()
+    page = (ROOT / "docs/hosts.md").read_text()
     names = hostenvironment.INHERITED + hostenvironment.TERMINAL
     assert [name for name in names if f"`{name}`" not in page] == []
 

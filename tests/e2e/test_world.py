@@ -1,4 +1,4 @@
-"""The commands of applications.md and images.md, on a simulated machine with a simulated internet."""
+"""The commands of the manual's pages about applications, on a simulated machine with a simulated internet."""
 
 from __future__ import annotations
 
@@ -30,7 +30,9 @@ from tests.support.polling import poll
 from tests.support.world import DNS, LINK_LOCAL, MACHINE, World, world
 
 pytestmark = [pytest.mark.world, pytest.mark.needs("slirp4netns", "tun")]
-PAGES = [Path(__file__).parents[2] / "docs" / name for name in ("applications.md", "images.md")]
+PAGES = [
+    Path(__file__).parents[2] / f"docs/{name}.md" for name in ("applications", "images", "addons", "workers")
+]
 BLOCKS = dict(pages.RUN.findall("".join(page.read_text() for page in PAGES)))
 TIMEOUT = 600
 

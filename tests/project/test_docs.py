@@ -57,6 +57,27 @@ def test_the_index_lists_every_page() -> None:
     assert {str(page.relative_to(ROOT / "docs")) for page in MANUAL} - linked == {"README.md"}
 
 
+def anchors(page: Path) -> set[str]:
+    headings = re.findall(r"(?m)^#+ (.+)", page.read_text())
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def test_each_page_and_section_that_the_source_names_exists() -> None:
+    """`make docs` checks the links of pages, but not those in messages and comments."""
+    named = {
+        (name, anchor, str(file.relative_to(ROOT)))
+        for package in ROOT.glob("*/DESIGN.md")
+        for file in package.parent.rglob("*.py")
+        for name, anchor in re.findall(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?", file.read_text())
+    }
+    assert named
+    assert [
+        (name, anchor, file)
+        for name, anchor, file in sorted(named)
+        if not (ROOT / name).exists() or (anchor and anchor not in anchors(ROOT / name))
+    ] == []
+
+
 def test_each_message_of_the_troubleshooting_page_is_in_the_code() -> None:
     """People search the page for these words, so it must follow when a message is reworded."""
     packages = ("componentbase", "deploy", "etcdlite", "hardway")

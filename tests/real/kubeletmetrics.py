@@ -21,7 +21,7 @@ from tests.programs.identity import assert_real_kubelet
 
 RECORD = Path(__file__).with_name("kubeletmetrics.txt")
 MANIFEST = Path(__file__).with_name("kubeletmetrics.yaml")
-MANUAL = Path(__file__).parents[2] / "docs/observability.md"
+MANUAL = Path(__file__).parents[2] / "docs/reports.md"
 ENDPOINTS = ("metrics", "metrics/cadvisor", "metrics/resource", "metrics/probes", "metrics/slis")
 Shapes = dict[tuple[str, str], set[str]]  # the label names, by the endpoint and the name of a metric
 
@@ -52,7 +52,7 @@ def recorded() -> Shapes:
 
 def undocumented_differences(ours: Shapes) -> Iterator[str]:
     """Yield each missing metric and each different label that the manual does not list."""
-    section = MANUAL.read_text().partition("### Differences from the real kubelet")[2].partition("\n#")[0]
+    section = MANUAL.read_text().partition("## The kubelet's metrics")[2].partition("\n#")[0]
     patterns = re.findall(r"`([a-z_]+\*?[a-z_]*)`", section)
     for (endpoint, name), labels in recorded().items():
         different = {name} if (endpoint, name) not in ours else labels ^ ours[endpoint, name]

@@ -180,7 +180,7 @@ class Owner:
         assert self.application.node() != name
 
     def replace_its_worker_in_a_file(self) -> None:
-        """As docs/configure.md does it, in a file of the owner's. The new worker has flags of its own."""
+        """As docs/workers.md does it, in a file of the owner's. The new worker has flags of its own."""
         name, new_name, file = self.application.node(), self._new_name(), self.state.with_name("own.yaml")
         document = sizes.with_host(self._topology(), "worker", new_name)
         new = next(host for host in document["hosts"] if host["name"] == new_name)
@@ -219,7 +219,7 @@ class Owner:
         self.application.settings = replace(self.application.settings, build=build)
 
     def release_a_build(self) -> None:
-        """Under the same name, as docs/applications.md teaches."""
+        """Under the same name, as docs/images.md teaches."""
         self.load_a_build()
         self.application.kubectl("rollout", "restart", "statefulset/shop")
         self.application.check(has_saved=True)
