@@ -1,7 +1,7 @@
 """The fault proxy: `python -m hardway.testing.faults.server`. It prints its URL, and exits when stdin closes.
 
 The URL contains a secret, and anyone who knows it can add clients. Each client gets its own port, kubeconfig
-and faults. docs/testing-envtest.md lists the requests of the control API.
+and faults. docs/testing-reference.md lists the requests of the control API.
 """
 
 from __future__ import annotations
