@@ -18,6 +18,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO
 
+from apimachinery import strictpath
+
 PRIVATE = 0o600
 PUBLIC = 0o644
 
@@ -46,7 +48,7 @@ def write_for_owner(path: Path, content: bytes, mode: int = PUBLIC) -> bool:
     A new file gets the owner of its folder.
     """
     path.parent.mkdir(parents=True, exist_ok=True)
-    before = path.stat() if path.exists() else path.parent.stat()
+    before = path.stat() if strictpath.exists(path) else path.parent.stat()
     if path.is_file() and path.read_bytes() == content and stat.S_IMODE(before.st_mode) == mode:
         return False
     with replacing(path, mode) as file:

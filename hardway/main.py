@@ -38,12 +38,10 @@ def _import_command(words: list[str]) -> Callable[[], int]:
         return lambda: commands.main(words)
     importpath.prefer()
     gc.disable()  # imports create many objects but little garbage
-    from componentbase import patherrors
     from hardway.cli import app
 
     if app.load(words):
         lastgood.save(began, app.load_all)
-    patherrors.correct()
     gc.freeze()
     gc.enable()
     return lambda: app.main(words, HELP)
@@ -52,10 +50,8 @@ def _import_command(words: list[str]) -> Callable[[], int]:
 def _run_last_good_code(words: list[str], import_error: str) -> int:
     importpath.prefer()
     lastgood.use_saved()
-    from componentbase import patherrors
     from hardway.cli import app, commandline, labs
 
-    patherrors.correct()
     path = commandline.Line(app.parser(), words).path
     if path == ["lab"] and labs.names_exercise(commandline.parse(app.parser(), words)):
         return app.main(words)  # the grader is a new process, which reports the error itself

@@ -18,6 +18,7 @@ import tarfile
 from pathlib import Path
 from typing import IO, Any, Self
 
+from apimachinery import strictpath
 from ociimage import streams
 from ociimage.errors import BadImage
 from ociimage.layout import LAYERS, digest_of_file
@@ -212,7 +213,7 @@ class _Tree:
                 path = path if path == self._root else path.parent
             elif part in ("", "."):
                 continue
-            elif (path / part).is_symlink():
+            elif strictpath.is_symlink(path / part):
                 if (links := links + 1) > MOST_LINKS:
                     raise BadImage(f"a layer has too many symbolic links in {name!r}")
                 target = os.readlink(path / part)  # noqa: PTH115 - as a text
@@ -239,7 +240,7 @@ class _Tree:
         with contextlib.suppress(PermissionError):  # a user without a namespace owns everything
             os.lchown(path, _owner(member.uid, self._users), _owner(member.gid, self._groups))
         _set_attributes(path, member)
-        if not path.is_symlink():
+        if not strictpath.is_symlink(path):
             path.chmod(member.mode & 0o7777)
         time = member.mtime if 0 <= member.mtime < LAST_TIME else 0
         if member.isdir():

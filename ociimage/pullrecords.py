@@ -15,6 +15,8 @@ import re
 from pathlib import Path
 from urllib.parse import quote, unquote
 
+from apimachinery import strictpath
+
 log = logging.getLogger(__name__)
 
 DIRECTORY, VERSION = "image_pulls", 2
@@ -49,7 +51,7 @@ def decoded(content: bytes, title: str) -> Record:
 
 def read_all(directory: Path) -> dict[str, Record]:
     """Return the records in a DIRECTORY, by the image's id. Raises OSError if it cannot be listed."""
-    return {unquote(file.stem): _read(file) for file in directory.glob("pulled/*.json")}
+    return {unquote(file.stem): _read(file) for file in strictpath.glob(directory, "pulled/*.json")}
 
 
 def merged(first: Record, second: Record) -> Record:

@@ -16,7 +16,7 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from apimachinery.atomicfile import PRIVATE, PUBLIC
 from pki.certs import (
     alternative_names,
@@ -208,10 +208,10 @@ def ensure_authority(directory: Path, name: str, common_name: str, *, now: datet
     must not be replaced.
     """
     path = directory / f"{name}.pem"
-    if path.exists() and not (directory / f"{name}-key.pem").exists():
+    if strictpath.exists(path) and not strictpath.exists(directory / f"{name}-key.pem"):
         raise PKIError(f"{path} has no {name}-key.pem beside it: put the key back, or remove the certificate")
     key = ensure_key(directory / f"{name}-key.pem")
-    if path.exists():
+    if strictpath.exists(path):
         certificate = load_certificate(path)
         if public_bytes(certificate.public_key()) != public_bytes(key.public_key()):
             raise PKIError(f"{path} does not belong to {name}-key.pem")

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from apimachinery.atomicfile import PRIVATE
 from pki import encryption, exported, kubeconfig
 from pki.clock import utc_now
@@ -257,13 +257,13 @@ def _certificates(directory: Path, names: ClusterNames, now: datetime.datetime) 
         done = ca.ensure_leaf(directory, leaf.stem, leaf.profile, authorities[leaf.authority], now=now)
         if done.reason is not None:
             yield f"{leaf.stem}.pem: {done.reason}"
-    if (directory / "service-account.pem").exists() and not (directory / "service-account-key.pem").exists():
+    public, private = directory / "service-account.pem", directory / "service-account-key.pem"
+    if strictpath.exists(public) and not strictpath.exists(private):
         raise PKIError(
-            f"{directory / 'service-account.pem'} has no service-account-key.pem beside it: put the key back,"
+            f"{public} has no {private.name} beside it: put the key back,"
             " or remove this file too, which makes all tokens invalid"
         )
-    service_account = ca.ensure_key(directory / "service-account-key.pem")
-    ca.ensure_public_key(directory / "service-account.pem", service_account)
+    ca.ensure_public_key(public, ca.ensure_key(private))
 
 
 class Part(enum.Enum):

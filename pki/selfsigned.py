@@ -7,7 +7,7 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from apimachinery.atomicfile import PRIVATE
 from pki.ca import AUTHORITY_LIFETIME, Authority, certificate_pem, key_pem
 from pki.profile import YEAR, Profile, Usage
@@ -39,7 +39,7 @@ def ensure_pair(
 ) -> tuple[str, str]:
     """The files `<stem>.crt` and `<stem>.key`, made if one is absent. Blocking; raises OSError."""
     certificate, key = stem.with_suffix(".crt"), stem.with_suffix(".key")
-    if not (certificate.exists() and key.exists()):
+    if not (strictpath.exists(certificate) and strictpath.exists(key)):
         chain, secret = serving_pair(name, addresses, aliases)
         atomicfile.write(certificate, chain)
         atomicfile.write(key, secret, PRIVATE)

@@ -21,7 +21,6 @@ import pytest
 from hypothesis import HealthCheck, find, settings, strategies
 
 import componentbase.grpcfork  # noqa: F401
-from componentbase import patherrors
 from deploy import UMASK
 from deploy.system import invoker, packages
 from tests.support import (
@@ -40,7 +39,6 @@ from tests.support import (
 os.environ["HARDWAY_OUTSIDE"] = "none"
 os.umask(UMASK)  # containers and other users read the files that tests write
 packages.extend_path()
-patherrors.correct()  # as each of our programs does at its start
 SUDOER = invoker.sudoer()
 os.environ.pop("SUDO_UID", None)  # or tests would use the real home of that user
 # A run in the background or under `nohup` ignores these signals. The programs of tests would inherit that,

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path
 
+from apimachinery import strictpath
 from apimachinery.userfiles import nodes
 from apimachinery.userfiles.nodes import Invalid, Node
 
@@ -14,10 +15,13 @@ SUFFIXES = (".yaml", ".yml", ".json")
 
 def in_folder(folder: Path) -> list[Path]:
     """The manifest files at any depth of a folder, sorted by path. Hidden files and folders are skipped."""
-    found = (file for file in folder.rglob("*") if file.suffix.lower() in SUFFIXES and file.is_file())
-    return sorted(
-        file for file in found if not any(name[0] == "." for name in file.relative_to(folder).parts)
-    )
+    found: list[Path] = []
+    for path in sorted(strictpath.glob(folder, "[!.]*")):
+        if strictpath.is_dir(path) and not strictpath.is_symlink(path):
+            found += in_folder(path)
+        elif path.suffix.lower() in SUFFIXES and strictpath.is_file(path):
+            found.append(path)
+    return found
 
 
 def parse(content: bytes, repeated: list[Invalid] | None = None) -> Iterator[Node]:

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 
 HEAD = 65536  # the number of bytes that `starts_like` reads
 
@@ -38,9 +38,9 @@ class Output:
 
         Call this before any long work. The methods that write check again.
         """
-        if path.is_symlink() and not path.exists():
+        if strictpath.is_symlink(path) and not strictpath.exists(path):
             raise ForeignFile(f"{path} is a link to a file that does not exist; choose another path")
-        if not path.is_file():
+        if not strictpath.is_file(path):
             return
         with path.open("rb") as file:
             if os.fstat(file.fileno()).st_size and not self.recognises(file):
@@ -61,9 +61,9 @@ class Output:
         If the path is a symbolic link, the link stays and its target is replaced. Raises OSError.
         """
         self.check(path)
-        if path.exists() and not path.is_file():
+        if strictpath.exists(path) and not strictpath.is_file(path):
             raise ForeignFile(f"{path} is not a regular file, so it cannot be replaced with {self.title}")
-        target = path.resolve() if path.is_symlink() else path
+        target = path.resolve() if strictpath.is_symlink(path) else path
         atomicfile.remove_leftovers(target)
         with atomicfile.replacing(target, atomicfile.PRIVATE) as file:
             yield file

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from apimachinery import objects as o
+from apimachinery import strictpath
 from apimachinery.objects import Object
 from apimachinery.userfiles import nodes
 from apimachinery.userfiles.nodes import Invalid, Node
@@ -64,7 +65,7 @@ def _is_file(entry: os.DirEntry[str]) -> bool:
 
 def stamp(folder: Path) -> Stamp | None:
     """A value that changes with any change of the folder's files, or None without a folder."""
-    if not folder.is_dir():
+    if not strictpath.is_dir(folder):
         return None
     return tuple(sorted(_stamps(folder)))
 

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import orjson
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from componentbase import linux
 from componentbase.mountinfo import mounted_below, unmount
 
@@ -101,7 +101,7 @@ class Store:
         folder = self._folder(name)
         if mounted_below(folder):
             raise Refused(f"volume {name} is mounted")
-        if folder.exists():
+        if strictpath.exists(folder):
             shutil.rmtree(folder)
 
     def expand(self, name: str, size: int) -> Volume:

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from apimachinery import strictpath
 from controllers.addons import folder as files
 from deploy import addons
 from deploy.access.control import Control, HostDown
@@ -40,7 +41,11 @@ def changes_folder(state: State) -> Path:
 def changes(state: State) -> dict[str, bytes]:
     """Return the contents of the files in `changes_folder`, keyed by relative path."""
     folder = changes_folder(state)
-    return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+    return {
+        str(path.relative_to(folder)): path.read_bytes()
+        for path in strictpath.glob(folder, "**/*")
+        if strictpath.is_file(path)
+    }
 
 
 def source_record(name: str) -> str:
@@ -98,7 +103,7 @@ class Folders:
         """Map each manifest's relative path to the controllers that have it and the paths of their copies."""
         found: dict[str, dict[str, Path]] = {}
         for host, folder in self.all().items():
-            for path in files.files(folder) if folder.is_dir() else ():
+            for path in files.files(folder) if strictpath.is_dir(folder) else ():
                 found.setdefault(str(path.relative_to(folder)), {})[host] = path
         return dict(sorted(found.items()))
 

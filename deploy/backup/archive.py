@@ -35,6 +35,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path, PurePosixPath
 from typing import IO, Any
 
+from apimachinery import strictpath
 from apimachinery.userfiles.outputs import ForeignFile, Output, tar_with
 from deploy.inventory.keys import ENCRYPTION
 from ociimage import streams
@@ -273,7 +274,7 @@ def encoded_files(files: Mapping[str, bytes]) -> bytes:
 
 
 def _files(path: Path) -> dict[str, bytes]:
-    files = json.loads(path.read_bytes()) if path.exists() else {}
+    files = json.loads(path.read_bytes()) if strictpath.exists(path) else {}
     if any(PurePosixPath(name).is_absolute() or ".." in PurePosixPath(name).parts for name in files):
         raise ValueError(f"{path.name} refers to a file outside its folder")
     return {name: base64.b64decode(text) for name, text in files.items()}

@@ -12,6 +12,7 @@ import tarfile
 import tempfile
 from pathlib import PurePosixPath
 
+from apimachinery import strictpath
 from deploy.access.host import ClusterHost
 from deploy.backup import copies, programs, volumes
 from deploy.backup.archive import FILES, SIGNING, BackupError, Writer
@@ -56,7 +57,7 @@ def _save_once(host: Host, inventory: Inventory, writer: Writer) -> None:
 def _in_other_parts(host: Host, inventory: Inventory) -> list[PurePosixPath]:
     """Return the host's paths that the backup saves separately: its volumes and its etcd data."""
     topology, state, base = inventory.topology, inventory.state, inventory.state.host(host.name)
-    found = list(places.provisioned(state, host.name).glob("pvc-*"))
+    found = strictpath.glob(places.provisioned(state, host.name), "pvc-*")
     if topology.runs_pods(host):
         found += [base / folder for folder in inventory.host_paths(host.name)]
     if host.role == "controller":

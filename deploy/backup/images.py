@@ -7,7 +7,7 @@ import shutil
 from collections.abc import Collection
 from pathlib import Path
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from deploy.backup import programs
 from deploy.backup.archive import IMAGES, REGISTRY, BackupError, Content, Writer
 from deploy.backup.programs import Failed
@@ -31,7 +31,7 @@ def loaded(state: State) -> list[str]:
 def pushed(topology: Topology, state: State) -> list[str]:
     """Return the names of the images that were pushed to the local registry."""
     root, registry = storage(state) / PARTS[0], topology.local_registry_name or "localhost"
-    tags = sorted(root.glob("**/_manifests/tags/*"))
+    tags = sorted(strictpath.glob(root, "**/_manifests/tags/*"))
     return [f"{registry}/{tag.parents[2].relative_to(root)}:{tag.name}" for tag in tags]
 
 
@@ -47,7 +47,7 @@ def save(state: State, writer: Writer) -> None:
     """Add all images to the backup. The caller must block concurrent loads. Raises BackupError or OSError."""
     for archive in stored.current(state.images):
         add(archive, writer)
-    if all((storage(state) / part).is_dir() for part in PARTS):
+    if all(strictpath.is_dir(storage(state) / part) for part in PARTS):
         command = ["tar", "-c", "-f", "-", "-C", str(storage(state)), "--exclude=_uploads", *PARTS]
         try:
             with writer.member(REGISTRY) as file:

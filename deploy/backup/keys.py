@@ -6,6 +6,7 @@ import contextlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from apimachinery import strictpath
 from deploy.access.control import HostDown
 from deploy.backup import programs
 from deploy.backup.archive import KEYS, KUBECONFIG, BackupError
@@ -70,7 +71,9 @@ def from_state_folder(topology: Topology, state: State) -> dict[str, bytes]:
     """
     pki = state.root / "pki"
     left_out = {*KEYS, *(f"{leaf.stem}.pem" for leaf in layout.leaves(topology.cluster_names()))}
-    names = sorted(str(path.relative_to(pki)) for path in pki.rglob("*") if path.is_file())
+    names = sorted(
+        str(path.relative_to(pki)) for path in strictpath.glob(pki, "**/*") if strictpath.is_file(path)
+    )
     return {
         name: (pki / name).read_bytes() for name in names if name not in left_out and KUBECONFIG not in name
     }

@@ -18,6 +18,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from apimachinery import objects as o
+from apimachinery import strictpath
 from apimachinery.objects import Object
 from componentbase import wellknown
 from deploy.access.control import HostDown
@@ -175,10 +176,10 @@ class PodImages:
         """Return True if the container runs a pushed image, and pin it if its tag has moved."""
         manifests = unusedimages.storage(self._state) / images.PARTS[0] / use.named.repository / "_manifests"
         revision = manifests / "revisions" / use.digest.replace(":", "/") / "link"
-        if use.named.registry.partition(":")[0] != "localhost" or not revision.exists():
+        if use.named.registry.partition(":")[0] != "localhost" or not strictpath.exists(revision):
             return False
         tag = manifests / "tags" / use.named.tag / "current/link"
-        if not tag.exists() or tag.read_text().strip() != use.digest:
+        if not strictpath.exists(tag) or tag.read_text().strip() != use.digest:
             _pin(use, use.digest)
         return True
 
@@ -256,7 +257,7 @@ def _record_on(node: ClusterHost, image_id: str) -> pullrecords.Record:
 
 def _images_of(layout: Path) -> Iterator[Image]:
     """Yield the images of an OCI layout in which several images can have the same name."""
-    if (index := layout / "index.json").exists():
+    if strictpath.exists(index := layout / "index.json"):
         for entry in json.loads(index.read_bytes())["manifests"]:
             with contextlib.suppress(BadImage):  # the runtime ignores a damaged image too
                 yield read_image(files.Folder(layout), entry)

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
 
+from apimachinery import strictpath
 from deploy.backup import archive, building, fitting, images
 from deploy.backup.archive import BackupError, Content
 from deploy.inventory import objects, replacement
@@ -32,7 +33,7 @@ def unpacked(file: Path, state: State) -> Iterator[Content]:
     state.make()
     replacement.finish(state)
     scratch = state.root / losses.RESTORING
-    was_interrupted, had_cluster = scratch.exists(), folder.has_cluster(state.root)
+    was_interrupted, had_cluster = strictpath.exists(scratch), folder.has_cluster(state.root)
     folder.remove(scratch)
     scratch.mkdir(mode=0o700)
     finished = False
@@ -40,7 +41,7 @@ def unpacked(file: Path, state: State) -> Iterator[Content]:
         yield archive.read(file, scratch)
         finished = True
     except OSError as error:
-        if (scratch / losses.READY).exists():
+        if strictpath.exists(scratch / losses.READY):
             raise BackupError(
                 f"{error}. The new cluster is complete; run `hardway up` to move it into place"
             ) from None
@@ -48,7 +49,7 @@ def unpacked(file: Path, state: State) -> Iterator[Content]:
     except BadImage as error:
         raise BackupError(f"{file}: {error}") from None
     finally:
-        if not (scratch / losses.READY).exists():  # otherwise the next command finishes the restore
+        if not strictpath.exists(scratch / losses.READY):  # otherwise the next command finishes the restore
             folder.remove(scratch)
             if not finished and (was_interrupted or (folder.has_cluster(state.root) and not had_cluster)):
                 scratch.mkdir()  # the restore may be partial, so leave a marker for `up`

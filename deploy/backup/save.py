@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from apimachinery import strictpath
 from apimachinery.objects import Object
 from deploy.addons.folders import Folders, changes
 from deploy.backup import archive, etcd, files, images, keys, topologies, volumes
@@ -63,7 +64,7 @@ def addresses(topology: Topology) -> dict[str, str]:
 def save(source: Source, file: Path, without: Collection[str], say: Callable[[str], None]) -> About:
     """Write a backup of the cluster. The caller holds the cluster's lock. Raises BackupError or OSError."""
     topology, state = source.topology, source.state
-    if formerworkers.is_unfinished(state) or (state.root / losses.RESTORING / losses.READY).exists():
+    if formerworkers.is_unfinished(state) or strictpath.exists(state.root / losses.RESTORING / losses.READY):
         raise BackupError(
             "a command was interrupted while it was moving data; run `hardway up` to finish the move"
         )

@@ -21,6 +21,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
+from apimachinery import strictpath
 from controllers.localpath.plan import SHARED_DIRECTORY
 from deploy.access.host import ClusterHost
 from deploy.backup import pause, programs, terminating
@@ -147,12 +148,12 @@ class Volumes:
             if worker.state_folder is None:
                 shell = functools.partial(programs.on_host, worker)
                 self._add(VOLUMES, [name], [DIRECTORY], functools.partial(Copy, shell, DIRECTORY, "pvc-*"))
-            elif any((local := worker.state_folder / places.folder_of(DIRECTORY)).glob("pvc-*")):
+            elif any(strictpath.glob(local := worker.state_folder / places.folder_of(DIRECTORY), "pvc-*")):
                 self._add(
                     VOLUMES, [name], [DIRECTORY], functools.partial(Copy, _locally, str(local), "pvc-*")
                 )
         nodes = [name for name, worker in self._workers.items() if worker.state_folder is not None]
-        if nodes and any(self._state.shared_volumes.glob("pvc-*")):
+        if nodes and any(strictpath.glob(self._state.shared_volumes, "pvc-*")):
             copy = functools.partial(Copy, _locally, str(self._state.shared_volumes), "pvc-*")
             self._add(SHARED, nodes, [SHARED_DIRECTORY], copy)
 

@@ -12,7 +12,7 @@ import tempfile
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from componentbase import installed, version
 from deploy import systemd
 from deploy.bare import access, addons, apt, layout
@@ -173,7 +173,7 @@ def offer(
     If `given` is None, the programs that the user supplied last time are kept.
     """
     target.mkdir(exist_ok=True)
-    if given is not None or not (target / CHOSEN).exists():
+    if given is not None or not strictpath.exists(target / CHOSEN):
         wanted, chosen = {**_default_downloads(), **(given or {})}, sorted(given or ())
         for file in set(target.glob("*/*")) - {target / place for place in wanted}:
             file.unlink()

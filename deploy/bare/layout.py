@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from apimachinery import strictpath
 from deploy.plan import folder
 from deploy.plan.state import State
 from deploy.topology import Host
@@ -40,7 +41,7 @@ FORMAT = "1"
 
 def has_bare_hosts(root: Path) -> bool:
     """Return True if `root` is the state folder of a set of bare hosts."""
-    return (root / SHARED / "format").is_file()
+    return strictpath.is_file(root / SHARED / "format")
 
 
 def cgroup(state: State, host: str) -> str:
@@ -54,5 +55,5 @@ def refuse_foreign(state: State) -> None:
     if has_bare_hosts(state.root):
         if (state.root / SHARED / "format").read_text() not in ("", FORMAT):
             raise ValueError(f"{state.root} was written by a later version of Hardway")
-    elif any((state.root / name).exists() for name in folder.OWN - {"images", SHARED}):
+    elif any(strictpath.exists(state.root / name) for name in folder.OWN - {"images", SHARED}):
         raise ValueError(f"{state.root} contains a cluster, not bare hosts: choose another --name")

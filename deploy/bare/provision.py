@@ -13,6 +13,7 @@ import uuid
 from collections.abc import Iterable
 from pathlib import Path
 
+from apimachinery import strictpath
 from componentbase import linux
 from deploy import ROOT
 from deploy.bare import layout
@@ -73,7 +74,7 @@ def install(name: str) -> None:
     _copy(layout.KEYS / "ca.pem", Path("/usr/local/share/ca-certificates/hardway.crt"))
     _copy_from_machine(RENEWED)
     _copy_ours("units", _private_path(UNITS))
-    if not (layout.OWN / "installed").exists():
+    if not strictpath.exists(layout.OWN / "installed"):
         _first_boot(name)
         (layout.OWN / "installed").touch()
     if (layout.KEYS / layout.TRUSTED).exists():  # missing when a host started by an earlier release reboots

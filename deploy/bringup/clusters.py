@@ -14,7 +14,7 @@ from typing import Any
 
 import yaml
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from apimachinery.userfiles.nodes import Node
 from deploy import topology
 from deploy.plan import folder, sizes
@@ -106,7 +106,7 @@ def find(named: Path | None, name: str | None, root: Path) -> Path:
                 f"--name cannot be used, because the topology {named} sets the cluster's name"
             )
         return named
-    if (root / KEPT).exists():
+    if strictpath.exists(root / KEPT):
         refuse_foreign(read(root / KEPT)["name"], name, root)
         return root / KEPT
     if name not in (None, topology.DEFAULT_NAME):
@@ -143,8 +143,8 @@ def settle_up(
             )
         return find(named, name, root)
     kept = root / KEPT
-    before = read(kept if kept.exists() else DEFAULT)
-    if (root / "hosts").exists():
+    before = read(kept if strictpath.exists(kept) else DEFAULT)
+    if strictpath.exists(root / "hosts"):
         folder.examine(root)  # a user's own folder may contain `hosts` without being a cluster
         refuse_foreign(before["name"], name, root)
     wanted = sizes.sized(sizes.named(before, name or before["name"]), controllers, workers)
@@ -155,8 +155,8 @@ def settle_up(
     if kubernetes_version:
         wanted["kubernetesVersion"] = kubernetes_version
     if wanted == before:
-        return kept if kept.exists() else DEFAULT
-    if (root / "hosts").exists():
+        return kept if strictpath.exists(kept) else DEFAULT
+    if strictpath.exists(root / "hosts"):
         _check_host_changes(before, wanted)
     return Draft(root, before, wanted)
 
@@ -167,7 +167,7 @@ def _with_ip_family(document: sizes.Document, ip_family: str, root: Path) -> siz
         present = topology.load(root / APPLIED)
     if ip_family == "dual" and not kernel.has_ipv6():
         raise TopologyError(f"--ip-family: {kernel.NO_IPV6}")
-    if ip_family != "dual" and present.network.ipv6 and (root / "hosts").exists():
+    if ip_family != "dual" and present.network.ipv6 and strictpath.exists(root / "hosts"):
         raise TopologyError(
             "--ip-family: IPv6 cannot be disabled, because nodes and Services already have IPv6 addresses"
         )

@@ -10,7 +10,7 @@ import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy.access.api import MERGE, Api
@@ -86,13 +86,13 @@ class FormerWorkers:
         renaming.rename_folders(self.topology, applied or self.topology, self.state, self.say)
         for name in former_workers(self.topology, self.state):
             successor = self._successor(name)
-            if successor and not (self.state.host(successor) / "etc-work").exists():
+            if successor and not strictpath.exists(self.state.host(successor) / "etc-work"):
                 self._move_host_paths(name, successor)
 
     def _successor(self, former: str) -> str:
         """Return the worker chosen to receive a former worker's volumes, or "" if there is none."""
         file = self.state.host(former) / SUCCESSOR
-        name = file.read_text() if file.exists() else ""
+        name = file.read_text() if strictpath.exists(file) else ""
         return name if any(host.name == name for host in self.topology.by_role("worker")) else ""
 
     def _move_host_paths(self, source: str, target: str) -> None:

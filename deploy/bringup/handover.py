@@ -17,7 +17,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from componentbase import linux
@@ -100,7 +100,7 @@ class Handover:
         old, new = self.state.host(move.source) / move.folder, self._destination(move)
         whole = self._hidden(move) if _needs_copy(move) else old
         new.parent.mkdir(parents=True, exist_ok=True)
-        if _exists(whole):
+        if strictpath.exists(whole, follow_symlinks=False):
             whole.rename(new)
         atomicfile.sync_folder_if_possible(new.parent)
         if _needs_copy(move):
@@ -108,24 +108,21 @@ class Handover:
 
     def _has_lost_its_copy(self, move: Move) -> bool:
         """Return True if a committed copy was deleted, so that only the source folder still has the data."""
-        if not move.is_committed or not _needs_copy(move) or _exists(self._hidden(move)):
+        if (
+            not move.is_committed
+            or not _needs_copy(move)
+            or strictpath.exists(self._hidden(move), follow_symlinks=False)
+        ):
             return False
         return _has_data(self.state.host(move.source) / move.folder) and not _has_data(
             self._destination(move)
         )
 
 
-def _exists(path: Path) -> bool:
-    """Return True if the path exists. Unlike `os.path.lexists`, raise I/O errors instead of hiding them."""
-    try:
-        path.lstat()
-    except FileNotFoundError:
-        return False
-    return True
-
-
 def _has_data(path: Path) -> bool:
-    return _exists(path) and (not path.is_dir() or any(path.iterdir()))
+    return strictpath.exists(path, follow_symlinks=False) and (
+        not strictpath.is_dir(path) or any(path.iterdir())
+    )
 
 
 def _needs_copy(move: Move) -> bool:

@@ -13,7 +13,7 @@ import os
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from apimachinery.objects import Object
 from deploy.inventory import volumes
 from deploy.plan.folder import HANDOVER
@@ -68,7 +68,7 @@ def _without_server_fields(volume: Object) -> Object:
 
 def exists(state: State) -> bool:
     """Return True if volume moves are in progress, in which case a PersistentVolume may be missing."""
-    return (state.root / HANDOVER).exists()
+    return strictpath.exists(state.root / HANDOVER)
 
 
 def write(state: State, moves: Sequence[Move]) -> None:

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 
 from apimachinery import objects as o
+from apimachinery import strictpath
 from apimachinery.objects import Object
 from deploy.bringup.journal import Move
 from deploy.hosts import allowlist
@@ -228,7 +229,7 @@ class Planner:
         if any(volumes.mounts(pod, path) for pod in self._pods_on(host)) or _has_machine_files(folder):
             return False
         there, here = state.host(host) / folder, state.host(self._source) / folder
-        return not os.path.lexists(there) or (_is_empty_folder(there) and not here.is_file())
+        return not os.path.lexists(there) or (_is_empty_folder(there) and not strictpath.is_file(here))
 
 
 def _belong_together(one: Group, other: Group) -> bool:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy.access.api import Api, APIError, Unreachable, unless_gone
@@ -111,7 +111,7 @@ def after_restore(state: State) -> Expected | None:
 
     Raises ValueError or OSError.
     """
-    if not _record(state).exists():
+    if not strictpath.exists(_record(state)):
         return None
     record = json.loads(_record(state).read_bytes())
     if record["format"] != FORMAT:

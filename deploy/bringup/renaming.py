@@ -10,7 +10,7 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy.access.api import Api, unless_gone
@@ -44,7 +44,7 @@ def pairs(old: Mapping[str, str], new: Sequence[Host]) -> dict[str, str]:
 
 def is_unfinished(state: State) -> bool:
     """Return True if a worker rename is unfinished, so that API objects may still have the old name."""
-    return any(state.root.glob(f"hosts/*/{RECORD}"))
+    return any(strictpath.glob(state.root, f"hosts/*/{RECORD}"))
 
 
 def remember(base: Path, name: str, stored: Mapping[str, Object]) -> None:
@@ -55,7 +55,7 @@ def remember(base: Path, name: str, stored: Mapping[str, Object]) -> None:
 
 def _old_nodes(base: Path) -> dict[str, Object]:
     """Return a renamed worker's old Nodes by name. Repeated renames can leave more than one."""
-    if not (base / RECORD).exists():
+    if not strictpath.exists(base / RECORD):
         return {}
     record = json.loads((base / RECORD).read_bytes())
     if record["format"] != FORMAT:
@@ -73,7 +73,7 @@ def planned(topology: Topology, applied: Topology, state: State) -> dict[str, st
         for name in former_workers(topology, state)
         if name not in busy and (name in addresses or _old_nodes(state.host(name)))
     }
-    new = [host for host in topology.by_role("worker") if not state.host(host.name).exists()]
+    new = [host for host in topology.by_role("worker") if not strictpath.exists(state.host(host.name))]
     return pairs(old, new)
 
 
@@ -91,7 +91,7 @@ def rename_folders(topology: Topology, applied: Topology, state: State, say: Cal
                 f"warning: {new_name}: your edits to {', '.join(naming)} contain the old host name, so "
                 f"they were moved to {SET_ASIDE}"
             )
-        if keys.is_dir() and not keys.with_name(new_name).exists():
+        if strictpath.is_dir(keys) and not strictpath.exists(keys.with_name(new_name)):
             keys.rename(keys.with_name(new_name))
         base.rename(state.host(new_name))
         atomicfile.sync_folder_if_possible(base.parent)
@@ -101,7 +101,7 @@ def rename_folders(topology: Topology, applied: Topology, state: State, say: Cal
 def rename_objects(topology: Topology, handover: Handover, api: Api) -> None:
     """Transfer volumes and Node settings to renamed workers. Raises Unreachable, APIError or OSError."""
     present = {host.name for host in topology.hosts}
-    for record in sorted(handover.state.root.glob(f"hosts/*/{RECORD}")):
+    for record in sorted(strictpath.glob(handover.state.root, f"hosts/*/{RECORD}")):
         new_name = record.parent.name
         for name, node in _old_nodes(record.parent).items():
             if name == new_name:  # the user has reverted the rename

@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
-from componentbase import patherrors
 from etcdlite.tools import options as shared
 
 
@@ -51,7 +50,6 @@ def run(given: argparse.Namespace) -> int:
 
 def main(argv: list[str] | None = None) -> int:
     """Run `python -m deploy.etcdtools ...` without loading the rest of the `hardway` command."""
-    patherrors.correct()
     parser = argparse.ArgumentParser(prog="hardway")
     options(parser.add_subparsers(required=True, metavar="command").add_parser("etcd"))
     return run(parser.parse_args(argv))

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from apimachinery import strictpath
 from deploy import systemd
 from deploy.plan.configs import HOST_ENV
 from deploy.systemd import services
@@ -75,10 +76,10 @@ class Edits:
 
     def is_lab_host(self) -> bool:
         """Return True if the host was set up in the labs: it has services, but `up` wrote none of them."""
-        return not self.services() and any(self.place(systemd.DIRECTORY).glob("*.service"))
+        return not self.services() and any(strictpath.glob(self.place(systemd.DIRECTORY), "*.service"))
 
     def _is_edited(self, path: str, written: Mapping[str, str]) -> bool:
-        if path.endswith(ALWAYS_OURS) or not self.place(path).is_file():
+        if path.endswith(ALWAYS_OURS) or not strictpath.is_file(self.place(path)):
             return False
         if path not in written:  # service files were only ever written by hand, or for the labs
             return path.endswith(".service")
@@ -86,7 +87,7 @@ class Edits:
 
     def without_edited(self, files: Files) -> dict[str, tuple[bytes, int]]:
         """Return `files` without those that the user has edited. Raises ValueError for a damaged record."""
-        if self._read_record() is None and self.place(RECORD).exists():
+        if self._read_record() is None and strictpath.exists(self.place(RECORD)):
             # Treating the host as new would overwrite all edits, including a rotated encryption key.
             raise ValueError(
                 f"{self.place(RECORD)} is damaged, so Hardway cannot tell which files you have edited; save "

@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from deploy import systemd
 from deploy.hosts import keycopies
 from deploy.hosts.edits import Edits, Files, refuse_way_out
@@ -62,7 +62,7 @@ def prepare(base: Path, files: Files, units: Iterable[Unit]) -> None:
         if path not in edited:
             edits.place(path).unlink(missing_ok=True)
     for path in planned:
-        if not edits.place(path).exists() and not _link(edits, path).is_symlink():
+        if not strictpath.exists(edits.place(path)) and not strictpath.is_symlink(_link(edits, path)):
             _link(edits, path).parent.mkdir(parents=True, exist_ok=True)
             _link(edits, path).symlink_to(path)
     # A service file that the user wrote counts as an edit from now on.
@@ -76,7 +76,9 @@ def prepare(base: Path, files: Files, units: Iterable[Unit]) -> None:
 
 def _is_user_written(edits: Edits, service: str) -> bool:
     file = edits.place(service)
-    return file.is_file() and file.read_text(errors="replace") != services.lab_service_file(file.stem)
+    if not strictpath.is_file(file):
+        return False
+    return file.read_text(errors="replace") != services.lab_service_file(file.stem)
 
 
 def _link(edits: Edits, service: str) -> Path:

@@ -9,7 +9,7 @@ import itertools
 import re
 from pathlib import Path
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 
 SUFFIX = ".replaced-"
 _PRIVATE_KEY = re.compile(rb"-----BEGIN [A-Z ]*PRIVATE KEY-----(.+?)-----END", re.DOTALL)
@@ -32,14 +32,14 @@ def _keys_in(name: str, content: bytes) -> set[bytes]:
 
 def keep(path: Path, new_content: bytes) -> None:
     """Save a backup copy of the file if writing `new_content` would lose a key. Raises OSError."""
-    if not holds_key(path.name) or not path.is_file():
+    if not holds_key(path.name) or not strictpath.is_file(path):
         return
     content = path.read_bytes()
     if _keys_in(path.name, content) <= _keys_in(path.name, new_content):
         return
     for number in itertools.count(1):
         copy = path.with_name(f"{path.name}{SUFFIX}{number}")
-        if not copy.exists():
+        if not strictpath.exists(copy):
             atomicfile.write(copy, content, atomicfile.PRIVATE)
         if copy.read_bytes() == content:
             return
@@ -47,4 +47,6 @@ def keep(path: Path, new_content: bytes) -> None:
 
 def found(base: Path) -> list[Path]:
     """Return the backup copies of replaced keys on the host whose state folder is `base`."""
-    return sorted(path for path in (base / "etc").rglob(f"*{SUFFIX}*") if path.is_file())
+    return sorted(
+        path for path in strictpath.glob(base / "etc", f"**/*{SUFFIX}*") if strictpath.is_file(path)
+    )

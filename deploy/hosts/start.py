@@ -17,6 +17,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NoReturn
 
+from apimachinery import strictpath
 from componentbase import installed, linux
 from deploy import ExpectedError, systemd
 from deploy.access.control import Control, HostDown
@@ -121,7 +122,7 @@ def prepare(state: State, plan: HostPlan) -> None:
 
 def is_new(state: State, host: Host) -> bool:
     """Return True if `prepare` has never run for this host."""
-    return not (state.host(host.name) / "etc-work").exists()
+    return not strictpath.exists(state.host(host.name) / "etc-work")
 
 
 def _move_docker_folder(base: Path) -> None:

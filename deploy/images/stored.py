@@ -26,7 +26,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import IO, Any
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from deploy.images import retired
 from deploy.images.errors import LoadError
 from ociimage import files, streams
@@ -242,7 +242,7 @@ def _copy(tar: tarfile.TarFile, blob: Blob, on_bytes: Callable[[int], None]) -> 
 def archives(directory: Path) -> list[Stored]:
     """Return all archives of loaded images, oldest first."""
     found = []
-    for path in directory.glob(PATTERN):
+    for path in strictpath.glob(directory, PATTERN):
         # No node can have imported a damaged archive. Without the lock, a concurrent load may delete one.
         with contextlib.suppress(BadImage, FileNotFoundError):
             found.append((path.stat().st_mtime_ns, path.name, _read(path)))

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import PurePosixPath
 
+from apimachinery import strictpath
 from apimachinery.objects import Object
 from deploy.inventory import places, volumes
 from deploy.inventory.places import Place
@@ -85,9 +86,13 @@ def _is_provisioned(folder: PurePosixPath) -> bool:
 def former_workers(topology: Topology, state: State) -> list[str]:
     """Return the workers that are no longer in the topology but still have a state folder."""
     present = {ROUTER, *(host.name for host in topology.hosts)}
-    folders = [path for path in state.root.glob("hosts/*") if path.name not in present and path.is_dir()]
-    folders = [path for path in folders if HOST_NAME.fullmatch(path.name) and not path.is_symlink()]
-    foreign = examine(state.root).foreign if folders and (state.root / MARK).exists() else ()
+    folders = [
+        path
+        for path in strictpath.glob(state.root, "hosts/*")
+        if path.name not in present and strictpath.is_dir(path)
+    ]
+    folders = [path for path in folders if HOST_NAME.fullmatch(path.name) and not strictpath.is_symlink(path)]
+    foreign = examine(state.root).foreign if folders and strictpath.exists(state.root / MARK) else ()
     ours = (path for path in folders if f"hosts/{path.name}" not in foreign)
     return sorted(path.name for path in ours if not _is_controller(state, path.name))
 
@@ -98,5 +103,6 @@ def _is_controller(state: State, name: str) -> bool:
     Its keys are checked first, because a worker may also hold etcd data.
     """
     pki = state.root / "pki" / name
-    is_worker = (pki / "kubelet-key.pem").exists() and not (pki / "etcd-peer-key.pem").exists()
-    return not is_worker and any(state.host(name).glob("var-lib/*/member"))
+    kubelet_key, etcd_key = pki / "kubelet-key.pem", pki / "etcd-peer-key.pem"
+    is_worker = strictpath.exists(kubelet_key) and not strictpath.exists(etcd_key)
+    return not is_worker and any(strictpath.glob(state.host(name), "var-lib/*/member"))

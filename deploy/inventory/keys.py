@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import yaml
 
+from apimachinery import strictpath
 from apimachinery.protobuf import envelope
 from deploy.access.control import Control, HostDown, Refused
 from deploy.hosts import keycopies, staticpods
@@ -103,12 +104,12 @@ def encryption_files(topology: Topology, state: State, host: Host) -> list[Path]
     base = state.host(host.name)
     named = [base / places.folder_of(path) for path in encryption_paths(topology, state, host)]
     copies = [path for path in keycopies.found(base) if path.name.startswith(ENCRYPTION)]
-    return [path for path in (*named, *copies, state.root / "pki" / ENCRYPTION) if path.is_file()]
+    return [path for path in (*named, *copies, state.root / "pki" / ENCRYPTION) if strictpath.is_file(path)]
 
 
 def copies(state: State) -> set[Path]:
     """Return the backup copies of replaced keys on all hosts."""
-    return {copy for base in state.root.glob("hosts/*") for copy in keycopies.found(base)}
+    return {copy for base in strictpath.glob(state.root, "hosts/*") for copy in keycopies.found(base)}
 
 
 # -- decryption --------------------------------------------------------------------------------------------

@@ -10,7 +10,7 @@ import os
 import shutil
 from pathlib import Path
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from deploy.inventory import kept
 from deploy.plan import folder
 from deploy.plan.losses import READY, RESTORING
@@ -29,7 +29,7 @@ def commit(state: State, built: Path) -> Path | None:
     if os.path.lexists(exported):  # it may list the user's other clusters; `up` renews our entry
         shutil.copy2(exported, built / exported.relative_to(state.root), follow_symlinks=False)
     for name in TOPOLOGIES:  # commands must find a topology at any moment, so the old one is only copied
-        if (state.root / name).is_file():
+        if strictpath.is_file(state.root / name):
             atomicfile.write(state.root / RESTORING / OLD / name, (state.root / name).read_bytes())
     os.sync()
     built.rename(state.root / RESTORING / READY)
@@ -43,18 +43,18 @@ def finish(state: State) -> Path | None:
     """
     scratch = state.root / RESTORING
     ready, old = scratch / READY, scratch / OLD
-    if not ready.exists():
+    if not strictpath.exists(ready):
         return None
     _move_aside(state.root / folder.HANDOVER, old)  # it names volumes of the old cluster
     for name in TOPOLOGIES:
-        if (ready / name).exists():
+        if strictpath.exists(ready / name):
             (ready / name).replace(state.root / name)
     for name in (*PARTS, "images", folder.RESTORED):
-        if (ready / name).exists():
+        if strictpath.exists(ready / name):
             _move_aside(state.root / name, old)
             (ready / name).rename(state.root / name)
     place = None
-    if any((old / name).exists() for name in PARTS):
+    if any(strictpath.exists(old / name) for name in PARTS):
         kept.drop_images(old / "hosts")
         place = old.rename(kept.new_place(state, "before-restore"))
     folder.remove(scratch)
@@ -64,10 +64,10 @@ def finish(state: State) -> Path | None:
 def settle(state: State) -> str:
     """Finish or discard an interrupted restore before a start. Returns a message for the user, or ""."""
     scratch = state.root / RESTORING
-    if (scratch / READY).exists():
+    if strictpath.exists(scratch / READY):
         old = finish(state)
         return "completed an interrupted restore" + (f"; the old cluster's data is in {old}" if old else "")
-    if scratch.exists() and any(state.root.glob("pki/*.kubeconfig")):
+    if strictpath.exists(scratch) and any(strictpath.glob(state.root, "pki/*.kubeconfig")):
         folder.remove(scratch)
         return "warning: a restore was interrupted before it replaced anything, so the old cluster starts"
     return ""

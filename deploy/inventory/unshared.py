@@ -6,6 +6,7 @@ import contextlib
 import os
 from pathlib import Path
 
+from apimachinery import strictpath
 from deploy.hosts import allowlist, named
 from deploy.hosts.layers import is_below
 from deploy.inventory import places
@@ -29,7 +30,7 @@ def folder_to_share(topology: Topology, state: State, node: str, given: str) -> 
     path = Path("/", os.path.normpath(given).lstrip("/"))
     if not (os.path.isdir(path) or os.path.isfile(path)):  # noqa: PTH112, PTH113 - no error if it is closed
         return ""
-    folder = path if path.is_dir() else path.parent
+    folder = path if strictpath.is_dir(path) else path.parent
     if str(folder) in RESERVED_PATHS or is_below(path, OF_THE_NODE):
         return ""
     if places.find(topology, state, node, given).is_shared or _has_files(
@@ -44,6 +45,6 @@ def folder_to_share(topology: Topology, state: State, node: str, given: str) -> 
 def _has_files(path: Path) -> bool:
     """Return True if a file is at or below the path. A runtime creates a missing hostPath as a folder."""
     with contextlib.suppress(OSError):
-        if path.is_file():
+        if strictpath.is_file(path):
             return path.stat().st_size > 0
     return any(files for _, _, files in os.walk(path))

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import IO
 
+from apimachinery import strictpath
 from deploy.addons import folders
 from deploy.addons.folders import PRIVATE
 from deploy.backup import archive, building, etcd, files, fitting, images, plan, restore, unpacking, volumes
@@ -93,7 +94,7 @@ def _send_files(made: Restoration, state: State, host: Host) -> None:
         unpacking.into_host(tar, base, owners=False)
         copies = {path: base / places.folder_of(path) for path in named}
         inside = (path for path, copy in copies.items() if copy.resolve().is_relative_to(base))
-        found = {path: copies[path].read_bytes() for path in inside if copies[path].is_file()}
+        found = {path: copies[path].read_bytes() for path in inside if strictpath.is_file(copies[path])}
     if host.role == "controller":
         found |= building.keys_of_controller(made.content, made.topology, state, host)
     for path, data in found.items():

@@ -19,7 +19,7 @@ from fnmatch import fnmatch
 from functools import partial
 from pathlib import Path
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from componentbase import mountinfo
 
 MARK = "hardway-state.json"
@@ -164,9 +164,9 @@ def _marked(root: Path) -> Mark | None:
 
 def examine(root: Path) -> Mark:
     """Return the marker that a folder has or would get, without changing it. Raises NotOurs or OSError."""
-    if not root.exists():
+    if not strictpath.exists(root):
         return Mark()
-    if not root.is_dir():
+    if not strictpath.is_dir(root):
         raise NotOurs(f"{root} is a file, so it cannot be the state folder")
     if mark := _marked(root):
         return mark
@@ -185,14 +185,14 @@ def examine(root: Path) -> Mark:
 def is_state(root: Path) -> bool:
     """Return True if a cluster has used this folder as its state folder."""
     try:
-        return (root / MARK).exists() or (bool(_names(root)) and _released(root) is not None)
+        return strictpath.exists(root / MARK) or (bool(_names(root)) and _released(root) is not None)
     except OSError:
         return False
 
 
 def has_cluster(root: Path) -> bool:
     """Return True if a state folder already holds a cluster, so that a backup cannot be restored into it."""
-    return is_state(root) and ((root / "pki").exists() or (root / "hosts").exists())
+    return any(strictpath.exists(root / name) for name in ("pki", "hosts")) and is_state(root)
 
 
 def claim(root: Path, *, machines: bool = False) -> None:
@@ -270,7 +270,7 @@ def empty(root: Path) -> list[str]:
     The folder itself is deleted too if Hardway created it and it is now empty. Raises NotOurs or OSError.
     """
     mark = examine(root)
-    if not root.exists():
+    if not strictpath.exists(root):
         return []
     paths = list(_removable(root, mark))
     refuse_mounts(*paths)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from pathlib import Path
 
+from apimachinery import strictpath
 from deploy.plan import folder
 from pki.layout import Part
 
@@ -24,7 +25,7 @@ class Lost(ValueError):
 
 def has_members(root: Path) -> bool:
     """Return True if any simulated host has an etcd data directory."""
-    return any(root.glob(f"hosts/*/{_MEMBER}"))
+    return any(strictpath.glob(root, f"hosts/*/{_MEMBER}"))
 
 
 def check_keys(root: Path, parts: Collection[Part] = tuple(Part)) -> None:
@@ -32,18 +33,18 @@ def check_keys(root: Path, parts: Collection[Part] = tuple(Part)) -> None:
 
     Call this before generating the PKI `parts`.
     """
-    had_up = any(root.glob("pki/*.kubeconfig"))
-    if (root / RESTORING / READY).exists():
+    had_up = any(strictpath.glob(root, "pki/*.kubeconfig"))
+    if strictpath.exists(root / RESTORING / READY):
         raise Lost(f"a restore into {root} was interrupted: run `hardway up` to finish it")
-    if (root / RESTORING).exists() and not had_up:
+    if strictpath.exists(root / RESTORING) and not had_up:
         if folder.examine(root).machines:  # the machines hold only part of the backup
             raise Lost(f"a restore into {root} was interrupted: run `hardway clean`, and restore again")
         raise Lost(f"a restore into {root} was interrupted: run `hardway restore --replace FILE`")
-    if Part.ENCRYPTION not in parts or (root / "pki" / _ENCRYPTION).exists():
+    if Part.ENCRYPTION not in parts or strictpath.exists(root / "pki" / _ENCRYPTION):
         return
     # A new key would replace the controllers' copies, which may be the last ones.
     if has_members(root) or (had_up and folder.examine(root).machines):
-        copies = sorted(root.glob(f"hosts/*/etc/kubernetes/{_ENCRYPTION}"))
+        copies = sorted(strictpath.glob(root, f"hosts/*/etc/kubernetes/{_ENCRYPTION}"))
         source = copies[0] if copies else "a backup, or a controller's /etc/kubernetes"
         raise Lost(
             f"{root / 'pki' / _ENCRYPTION} is missing, and its key is needed to decrypt Secrets: copy "
@@ -53,8 +54,10 @@ def check_keys(root: Path, parts: Collection[Part] = tuple(Part)) -> None:
 
 def check_members(root: Path, controllers: Sequence[str]) -> None:
     """Raise Lost if etcd data exists but most controllers are new, since they would start an empty etcd."""
-    holders = sorted({member.parents[2].name for member in root.glob("hosts/*/var-lib/etcd/member")})
-    new = [name for name in controllers if not (root / "hosts" / name).exists()]
+    holders = sorted(
+        {member.parents[2].name for member in strictpath.glob(root, "hosts/*/var-lib/etcd/member")}
+    )
+    new = [name for name in controllers if not strictpath.exists(root / "hosts" / name)]
     if holders and 2 * len(new) > len(controllers):
         raise Lost(
             f"etcd's data is on {', '.join(holders)}, and {', '.join(new)} would start without it. Use the "
@@ -68,4 +71,4 @@ def etcd_is_gone(root: Path) -> bool:
 
     The hosts must still start in that case, so that a backup can be restored.
     """
-    return any(root.glob("hosts/*/var-log/etcdlite.log")) and not has_members(root)
+    return any(strictpath.glob(root, "hosts/*/var-log/etcdlite.log")) and not has_members(root)

@@ -7,7 +7,6 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from componentbase import patherrors
 from etcdlite.server.context import SERVER_VERSION
 from etcdlite.tools import commands, options
 from etcdlite.tools.restore import Layout
@@ -19,7 +18,6 @@ _USAGE = """etcdutl snapshot restore FILE [--data-dir DIR] [flags]
 
 def main(argv: Sequence[str]) -> int:
     """Run one command. Returns the exit status."""
-    patherrors.correct()
     parser = argparse.ArgumentParser(prog="etcdutl", usage=_USAGE, allow_abbrev=False)
     parser.add_argument("words", nargs="*", help=argparse.SUPPRESS)
     options.declare_restore(parser)

@@ -26,6 +26,7 @@ from weakref import WeakSet
 import google_crc32c
 import lmdb
 
+from apimachinery import strictpath
 from apimachinery.atomicfile import sync_folder
 from etcdlite import measures
 from etcdlite.mvcc import mapped
@@ -126,7 +127,7 @@ class Content:
 
 def has_rows(path: Path) -> bool:
     """True if anything was ever committed to this file. It changes nothing. Raises DatabaseDamaged."""
-    if not path.exists() or path.stat().st_size == 0:
+    if not strictpath.exists(path) or path.stat().st_size == 0:
         return False
     try:
         with lmdb.open(str(path), subdir=False, readonly=True, lock=False, max_dbs=16) as env:

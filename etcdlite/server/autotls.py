@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from componentbase.tlsutil import PemSource
 from etcdlite.wal.disk import PosixDisk
 
@@ -25,7 +25,7 @@ class SelfSigned:
         self._key_file = folder / "key.pem"
         self.cert: PemSource = self._cert_file
         self.key: PemSource = self._key_file
-        if not (self._cert_file.exists() and self._key_file.exists()):
+        if not (strictpath.exists(self._cert_file) and strictpath.exists(self._key_file)):
             self.cert, self.key = _make_pair(urls, years)
 
     def save(self) -> None:

@@ -20,6 +20,7 @@ from typing import Final
 
 from google.protobuf.message import DecodeError
 
+from apimachinery import strictpath
 from apimachinery.atomicfile import sync_folder
 from componentbase import filelock
 from etcdlite.consensus.errors import ConfigurationError
@@ -42,7 +43,7 @@ def adopt(data_dir: Path, wal_dir: Path) -> None:
 
     etcd's log is in `wal_dir` only if its restore was given that flag too.
     """
-    if not any(wal_dir.glob(ETCD_SEGMENTS)):
+    if not any(strictpath.glob(wal_dir, ETCD_SEGMENTS)):
         wal_dir = data_dir / MEMBER / "wal"
     source = data_dir / ETCD_DATABASE
     with filelock.locked(source):  # the real etcd holds this lock while it runs
@@ -83,7 +84,7 @@ def _read_log(data_dir: Path, wal_dir: Path) -> tuple[Metadata, Membership]:
     ids = pb.Metadata()
     marker = pb.Marker()
     members: dict[int, Member] = {}
-    for segment in sorted(wal_dir.glob(ETCD_SEGMENTS)):
+    for segment in sorted(strictpath.glob(wal_dir, ETCD_SEGMENTS)):
         for record in read_records(segment):
             if record.type == RecordType.METADATA:
                 ids.ParseFromString(record.data)

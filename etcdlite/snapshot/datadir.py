@@ -15,6 +15,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from apimachinery import strictpath
 from componentbase import filelock
 from etcdlite.consensus.engine import SNAPSHOT_FOLDER, WAL_FOLDER
 from etcdlite.consensus.errors import ConfigurationError
@@ -57,7 +58,7 @@ def locked(data_dir: Path, wal_dir: Path | None = None) -> Iterator[None]:
     A missing one is created, and removed again if the block fails and leaves it empty.
     """
     for path in (data_dir, data_dir / MEMBER, data_dir / WAL_FOLDER, data_dir / DATABASE, wal_dir):
-        if path is not None and path.is_symlink() and not path.exists():
+        if path is not None and strictpath.is_symlink(path) and not strictpath.exists(path):
             raise ConfigurationError(f"{path} is a link to {path.readlink()}, which does not exist")
     if data_dir.exists() and not data_dir.is_dir():
         raise ConfigurationError(f"{data_dir} is not a directory; a snapshot must be restored first")
@@ -91,7 +92,7 @@ def prepare(data_dir: Path, wal_dir: Path | None = None, *, joins: bool = False)
 
     Raises ConfigurationError, DatabaseDamaged, WalCorrupt, OSError. The directories are unchanged then.
     """
-    if (data_dir / UNFINISHED / ADOPTED).exists() and not (data_dir / MEMBER).exists():
+    if strictpath.exists(data_dir / UNFINISHED / ADOPTED) and not strictpath.exists(data_dir / MEMBER):
         founding.finish(data_dir)
     waldir.check_owner(data_dir, wal_dir or data_dir / WAL_FOLDER)
     if wal_dir is None:
@@ -111,7 +112,7 @@ def _refuse_second_log(data_dir: Path, wal_dir: Path) -> None:
     """The data directory has its own log. Only that of a restore may move to `wal_dir`."""
     if not waldir.is_copy(data_dir, wal_dir):
         raise waldir.foreign(data_dir, wal_dir)
-    if not (data_dir / MEMBER / RESTORED).exists():
+    if not strictpath.exists(data_dir / MEMBER / RESTORED):
         raise ConfigurationError(
             f"the log of {data_dir} is in {data_dir / WAL_FOLDER}: leave out --wal-dir,"
             f" or move the log's files to {wal_dir}"
@@ -122,9 +123,9 @@ def _refuse_second_log(data_dir: Path, wal_dir: Path) -> None:
 def _refuse_unrelated_files(data_dir: Path, wal_dir: Path) -> None:
     """The data directory has no log, so `wal_dir` has that of its database, or nothing."""
     if waldir.has_log(wal_dir):
-        if not (data_dir / DATABASE).exists():
+        if not strictpath.exists(data_dir / DATABASE):
             raise waldir.foreign(data_dir, wal_dir)
-    elif (data_dir / ETCD_DATABASE).exists():
+    elif strictpath.exists(data_dir / ETCD_DATABASE):
         waldir.check_unused(wal_dir, adoption.ETCD_SEGMENTS, "*.tmp")
     else:
         waldir.check_unused(wal_dir)
@@ -134,10 +135,10 @@ def _find_origin(data_dir: Path, log_folder: Path, *, joins: bool) -> Origin:
     if waldir.has_log(log_folder):
         _refuse_second_database(data_dir)
         _refuse_lost_database(data_dir, log_folder)
-        return Origin.RESTORED if (data_dir / MEMBER / RESTORED).exists() else Origin.STARTED
+        return Origin.RESTORED if strictpath.exists(data_dir / MEMBER / RESTORED) else Origin.STARTED
     if backend.has_rows(data_dir / DATABASE):
         raise ConfigurationError(f"{data_dir} has a database, but its log is lost: {_REPAIR}")
-    if (data_dir / ETCD_DATABASE).exists():
+    if strictpath.exists(data_dir / ETCD_DATABASE):
         _refuse_old_format(data_dir)
         adoption.adopt(data_dir, log_folder)
         return Origin.RESTORED
@@ -178,7 +179,7 @@ def _files_below(folder: Path) -> Iterator[Path]:
 
 
 def _length(path: Path) -> int:
-    return path.stat().st_size if path.exists() else 0
+    return path.stat().st_size if strictpath.exists(path) else 0
 
 
 def _refuse_second_database(data_dir: Path) -> None:
@@ -200,7 +201,7 @@ def _refuse_second_database(data_dir: Path) -> None:
 
 def _refuse_lost_database(data_dir: Path, log_folder: Path) -> None:
     """Without a database, the log must begin with its first entry, or a leader's snapshot must be here."""
-    if _length(data_dir / DATABASE) or any(data_dir.glob(f"{SNAPSHOT_FOLDER}/*.snap")):
+    if _length(data_dir / DATABASE) or any(strictpath.glob(data_dir, f"{SNAPSHOT_FOLDER}/*.snap")):
         return
     for segment in read_only(log_folder):
         for record in segment.records:
@@ -218,10 +219,10 @@ def _refuse_old_format(data_dir: Path) -> None:
 
 def _refuse_remains(data_dir: Path) -> None:
     """Refuse every sign that a member or a restore has been here."""
-    if (data_dir / UNFINISHED).exists():
+    if strictpath.exists(data_dir / UNFINISHED):
         raise adoption.half_restored(data_dir)
-    began_here = (data_dir / DATABASE).exists()
-    if not began_here and any(data_dir.glob(f"{WAL_FOLDER}/*-*.wal")):
+    began_here = strictpath.exists(data_dir / DATABASE)
+    if not began_here and any(strictpath.glob(data_dir, f"{WAL_FOLDER}/*-*.wal")):
         raise ConfigurationError(
             f"{data_dir} belongs to the real etcd, and has no {ETCD_DATABASE};"
             " `hardway etcd snapshot restore` can read its v2 keys"
@@ -231,7 +232,7 @@ def _refuse_remains(data_dir: Path) -> None:
         if not any(map(path.match, expected)):
             name = str(path.relative_to(data_dir))
             raise ConfigurationError(f"{data_dir} has {name!r}, but no log: {_REPAIR}")
-    if not began_here and (data_dir / SNAPSHOT_FOLDER).exists():  # the first step of etcd's restore
+    if not began_here and strictpath.exists(data_dir / SNAPSHOT_FOLDER):  # the first step of etcd's restore
         raise adoption.half_restored(data_dir)
 
 

@@ -16,6 +16,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+from apimachinery import strictpath
 from apimachinery.atomicfile import sync_folder
 from etcdlite import defaults
 from etcdlite.consensus import wire
@@ -40,12 +41,12 @@ _FIRST_TERM: Final = Term(1)
 def building(data_dir: Path) -> Iterator[Path]:
     """An empty `member.part`, which is removed if the block fails. The caller has locked `data_dir`."""
     folder = data_dir / UNFINISHED
-    if (folder / ADOPTED).exists():
+    if strictpath.exists(folder / ADOPTED):
         raise ConfigurationError(f"{folder} has the data of an earlier restore: move it away")
     disk = PosixDisk(data_dir)
     disk.make_folder(UNFINISHED)
     for leftover in folder.iterdir():  # the folder itself stays, because it keeps a member from starting
-        if leftover.is_dir():
+        if strictpath.is_dir(leftover):
             shutil.rmtree(leftover)
         else:
             leftover.unlink()

@@ -19,7 +19,7 @@ import shutil
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from etcdlite.consensus.engine import WAL_FOLDER
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.wal.disk import PosixDisk
@@ -109,7 +109,7 @@ def is_copy(data_dir: Path, wal_dir: Path) -> bool:
     """True if all that `wal_dir` has of a log comes from an interrupted `move_log`."""
     for name in filter(is_segment, PosixDisk(wal_dir).list(".")):
         original = data_dir / WAL_FOLDER / name
-        if not original.exists() or original.read_bytes() != (wal_dir / name).read_bytes():
+        if not strictpath.exists(original) or original.read_bytes() != (wal_dir / name).read_bytes():
             return False
     return True
 
@@ -117,7 +117,7 @@ def is_copy(data_dir: Path, wal_dir: Path) -> bool:
 def move_log(data_dir: Path, wal_dir: Path) -> None:
     """Move the log of a restore. The original counts until one rename removes it. Raises OSError."""
     original = data_dir / WAL_FOLDER
-    for segment in sorted(original.glob("*.wal")):
+    for segment in sorted(strictpath.glob(original, "*.wal")):
         atomicfile.write(wal_dir / segment.name, segment.read_bytes(), atomicfile.PRIVATE)
     moved = original.rename(original.with_suffix(".moved"))
     atomicfile.sync_folder(original.parent)

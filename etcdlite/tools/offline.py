@@ -7,7 +7,7 @@ import tempfile
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from etcdlite.mvcc.backend import Backend, Batch
 from etcdlite.pb import kv_pb2
 from etcdlite.snapshot import file
@@ -23,7 +23,7 @@ def member_values(data_dir: Path, prefixes: tuple[bytes, ...], scratch: Path) ->
     """The same from a member's database, of ours or of the real etcd. Raises DatabaseDamaged, OSError."""
     ours, real = data_dir / "member" / "db", data_dir / "member" / "snap" / "db"
     with contextlib.ExitStack() as stack:
-        if ours.exists():
+        if strictpath.exists(ours):
             backend = Backend(ours, map_bytes=ours.stat().st_size + (1 << 20), readonly=True)
             stack.callback(backend.close)
         else:

@@ -21,6 +21,7 @@ from typing import Any, Final
 from google.protobuf.message import DecodeError, Message
 from google_crc32c import extend
 
+from apimachinery import strictpath
 from etcdlite.mvcc.errors import DatabaseDamaged
 from etcdlite.pb import etcdfiles_pb2 as files
 from etcdlite.pb.internal_pb2 import V2Request
@@ -91,7 +92,7 @@ class EtcdFiles:
         self._segment = self._size = self._limit = 0
         self._path: Path | None = None  # of the segment that grows; None after a failure
         self._old: list[Path] = []
-        for file in (*folder.glob("wal/*-*.wal"), *folder.glob("snap/v2-*")):
+        for file in (*strictpath.glob(folder, "wal/*-*.wal"), *strictpath.glob(folder, "snap/v2-*")):
             file.unlink()
         self._begin()
 
@@ -164,7 +165,7 @@ def read(folder: Path) -> Tree:
     """The v2 keys of a backup, or of a stopped etcd's data directory. Raises DatabaseDamaged, OSError."""
     tree, index = Tree(lambda row, value: None), 0
     try:
-        for path in sorted(folder.glob("member/snap/*.snap"), reverse=True)[:1]:
+        for path in sorted(strictpath.glob(folder, "member/snap/*.snap"), reverse=True)[:1]:
             index = _read_snapshot(tree, path)
         for entry in _entries(folder):
             if entry.index > index and entry.type == 0:
@@ -201,7 +202,7 @@ def _entries(folder: Path) -> Iterator[files.Entry]:
     """The committed entries of the log."""
     entries: dict[int, files.Entry] = {}
     commit = 0
-    for path in sorted(folder.glob("member/wal/*-*.wal")):
+    for path in sorted(strictpath.glob(folder, "member/wal/*-*.wal")):
         for record in read_records(path):
             if record.type == RecordType.ENTRY:
                 entry = files.Entry.FromString(record.data)

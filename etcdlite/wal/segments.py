@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
+from apimachinery import strictpath
 from etcdlite.wal import codec
 from etcdlite.wal.disk import Disk
 from etcdlite.wal.records import HEADER_BYTES, Record, WalCorrupt, read_records
@@ -84,7 +85,7 @@ class SegmentContent:
 
 def read_only(folder: Path) -> Iterator[SegmentContent]:
     """The segments of a log, oldest first. Unlike `Wal.open`, this repairs nothing. Raises WalCorrupt."""
-    paths = sorted(path for path in folder.glob("*") if is_segment(path.name))
+    paths = sorted(path for path in strictpath.glob(folder, "*") if is_segment(path.name))
     for path in paths:
         data = path.read_bytes()
         header = peek_header(str(path), data)

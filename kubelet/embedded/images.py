@@ -24,6 +24,7 @@ from pathlib import Path
 from typing import TypeVar
 from weakref import WeakValueDictionary
 
+from apimachinery import strictpath
 from kubelet.cri.interface import RuntimeFailure
 from kubelet.embedded.isolation import ALL_IDS
 from kubelet.embedded.local import LocalImage, read_archive, with_latest_names
@@ -99,7 +100,7 @@ class ImageStore:
         return image
 
     def _is_private(self, image: LocalImage) -> bool:
-        has_record = (self.archives / pullrecords.DIRECTORY / pullrecords.file_of(image.id)).exists()
+        has_record = strictpath.exists(self.archives / pullrecords.DIRECTORY / pullrecords.file_of(image.id))
         return has_record and all("@" in name for name in image.references)
 
     def remove(self, reference: str) -> None:

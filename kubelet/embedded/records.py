@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from apimachinery import strictpath
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.embedded import detach, runc
 
@@ -220,7 +221,7 @@ class Records:
         parent_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
         found = sorted(parent_dir.iterdir())
         for directory in found:
-            if not (directory / ABOUT).exists():
+            if not strictpath.exists(directory / ABOUT):
                 shutil.rmtree(directory, ignore_errors=True)
         return [directory for directory in found if directory.exists()]
 

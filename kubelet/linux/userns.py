@@ -12,7 +12,7 @@ from pathlib import Path
 
 import orjson
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.pods.environment import ConfigError
 
@@ -37,7 +37,7 @@ class UserRanges:
         return pb.UserNamespace(mode=pb.POD, uids=[mapping], gids=[mapping])
 
     def _choose(self, uid: str) -> int:
-        taken = {self._read(entry.name) for entry in self._pods.iterdir()} if self._pods.exists() else set()
+        taken = {self._read(pod.name) for pod in strictpath.glob(self._pods, "*")}
         free = (self._size * number for number in range(1, self._count + 1))
         first = next((start for start in free if start not in taken), None)
         if first is None:

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from apimachinery import objects as o
+from apimachinery import strictpath
 from apimachinery.api import Pod
 from apimachinery.errors import StatusError
 from componentbase.log import kobj
@@ -157,8 +158,8 @@ class Manifests:
         found: dict[Name, Pod] = {}
         before, self._files = self._files, {}
         root = Path(self._directory)
-        for path in sorted(root.iterdir()) if root.is_dir() else [root] if root.is_file() else []:
-            if path.name.startswith(".") or not path.is_file():
+        for path in sorted(root.iterdir()) if strictpath.is_dir(root) else [root]:
+            if path.name.startswith(".") or not strictpath.is_file(path):
                 continue
             try:
                 content: bytes | str = path.read_bytes()

@@ -26,7 +26,7 @@ from typing import Any
 
 import orjson
 
-from apimachinery import atomicfile, objects
+from apimachinery import atomicfile, objects, strictpath
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.sync.keyring import credentials_for
 from ociimage import pullrecords as files
@@ -151,7 +151,8 @@ def _read_all(directory: Path, restored: Path | None) -> tuple[Records, Records,
     """Read the node's records, those from a backup, and the intents. Blocking."""
     # A kubelet that does not run on a host of a local cluster may be unable to enter the parent folder.
     inherited = files.read_all(restored) if restored and os.path.isdir(restored) else {}  # noqa: PTH112
-    return files.read_all(directory), inherited, {file.name for file in directory.glob("pulling/*")}
+    pulling = {file.name for file in strictpath.glob(directory, "pulling/*")}
+    return files.read_all(directory), inherited, pulling
 
 
 def _hash_name(name: str) -> str:

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from apimachinery import strictpath
 from componentbase import linux
 from componentbase.mountinfo import mounted_below, unmount
 from kubelet.base.directories import count_inodes, tree_size
@@ -118,7 +119,7 @@ def mount_tmpfs(path: Path, size: int) -> None:
 
 def remove_tree(root: Path) -> None:
     """Delete a pod's directory. Everything mounted below it is unmounted first, so that its files stay."""
-    if not root.exists():
+    if not strictpath.exists(root):
         return
     for path in mounted_below(root):
         unmount(Path(path))

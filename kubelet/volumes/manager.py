@@ -18,6 +18,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
+from apimachinery import strictpath
 from apimachinery.api import Pod
 from componentbase import tracing
 from componentbase.log import V2, kobj
@@ -143,7 +144,7 @@ class VolumeManager:
 
     def uids(self) -> set[str]:
         """The pods that have a directory on this node. Blocking."""
-        return {entry.name for entry in self.root.iterdir()} if self.root.exists() else set()
+        return {entry.name for entry in self.root.iterdir()} if strictpath.exists(self.root) else set()
 
     async def ensure(self, pod: Pod, *, in_use: bool = False) -> dict[str, Path]:
         """Set up the volumes that a pod lacks. Returns the paths of all by name. Raises `VolumeError`.

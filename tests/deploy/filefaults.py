@@ -17,6 +17,8 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from tests.support.unreadable import hide_errors
+
 KINDS = ("no space", "I/O error", "kill")
 # These write for their caller, so a quick round lets them fail once for each.
 HELPERS = ("apimachinery.atomicfile", "deploy.plan.folder")
@@ -105,6 +107,7 @@ class Fault:
     def in_force(self, *expected: type[Exception]) -> Iterator[None]:
         """Run the block with the fault. Once that has struck, the block may raise one of `expected`."""
         with pytest.MonkeyPatch.context() as patch:
+            hide_errors(patch)
             for name in CALLS:
                 patch.setattr(os, name, self._wrapped(name, getattr(os, name)))
             patch.setattr(io, "open", self._wrapped("open", io.open))

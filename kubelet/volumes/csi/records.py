@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 import orjson
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from componentbase import mountinfo
 from componentbase.csi.volumes import CSI, State, attachment_name, driver_and_handle, unique_name
 from kubelet.volumes.csi.model import CsiVolume
@@ -74,7 +74,7 @@ class Records:
     def reconstruct(self) -> list[Disk]:
         """The disks that an earlier kubelet has left. Only a finished mount that still exists is certain."""
         disks: dict[str, Disk] = {}
-        for directory in sorted(self._root.glob("pods/*/volumes/kubernetes.io~csi/*")):
+        for directory in sorted(strictpath.glob(self._root, "pods/*/volumes/kubernetes.io~csi/*")):
             record = _read(directory) or Record(unidentified_name(CSI))
             disk = disks.setdefault(record.disk, _uncertain_disk(record.disk))
             is_certain = record.is_finished and is_mounted(directory)
@@ -82,7 +82,7 @@ class Records:
             disk.mounts[target] = Mount(State.YES if is_certain else State.UNCERTAIN)
             if record.is_attached:
                 disk.attached = State.UNCERTAIN
-        for file in sorted(self._root.glob(f"plugins/kubernetes.io/csi/*/*/{FILE}")):
+        for file in sorted(strictpath.glob(self._root, f"plugins/kubernetes.io/csi/*/*/{FILE}")):
             if (staging := _read(file.parent)) and staging.disk not in disks:
                 disks[staging.disk] = _uncertain_disk(staging.disk)
                 # The real kubelet writes only driver and handle here, so the record cannot rule it out.

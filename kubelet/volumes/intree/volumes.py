@@ -21,7 +21,7 @@ from weakref import WeakValueDictionary
 
 import orjson
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, strictpath
 from apimachinery import objects as o
 from componentbase import mountinfo
 from componentbase.csi.volumes import State
@@ -242,7 +242,9 @@ class InTreeVolumes:
     def _targets(self, uid: str, plugin: str) -> set[Target]:
         """The volumes of a pod that have a mount point or a record."""
         names = _names_in(self._pod_directory(uid, "volumes", plugin))
-        names += [file.stem for file in self._pod_directory(uid, "plugins", plugin).glob("*.json")]
+        names += [
+            file.stem for file in strictpath.glob(self._pod_directory(uid, "plugins", plugin), "*.json")
+        ]
         return {Target(uid, plugin, name) for name in names}
 
     def _mounts(self, plugin: str) -> list[Path]:
@@ -251,7 +253,8 @@ class InTreeVolumes:
         return [path for path in paths if path.parent.name == f"kubernetes.io~{plugin}"]
 
     def _marks(self, uid: str, plugin: str) -> list[Path]:
-        return list(self._plugin_directory(plugin).glob(f"*/{uid}")) if self.plugins[plugin].release else []
+        marks = self._plugin_directory(plugin)
+        return strictpath.glob(marks, f"*/{uid}") if self.plugins[plugin].release else []
 
     def _lock(self, name: str) -> threading.Lock:
         """The lock for a device, a session or a pod."""
