@@ -1,4 +1,7 @@
-"""The command blocks of README.md and docs/clients.md work as written. See also `test_first_day.py`."""
+"""The command blocks of README.md and docs/clients.md, and the real etcd's in docs/etcd.md, work as written.
+
+See also `test_first_day.py`.
+"""
 
 from __future__ import annotations
 
@@ -19,6 +22,7 @@ from tests.support.ports import free_port
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text()
 BLOCKS = dict(pages.RUN.findall(README + (ROOT / "docs/clients.md").read_text()))
+BLOCKS["realetcd"] = dict(pages.RUN.findall((ROOT / "docs/etcd.md").read_text()))["realetcd"]
 ROLL_OUT_AND_DELETE = """
 kubectl get nodes -o wide
 curl --fail $(.venv/bin/hardway open web --url)
