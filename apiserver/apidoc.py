@@ -26,10 +26,6 @@ UNCONFIGURABLE_PLUGINS = ("ResourceQuota",)
 # Requests that Kubernetes 1.36 handles differently.
 DIFFERENT = (
     (
-        "`admissionregistration.k8s.io/v1beta1` is always served",
-        "the first release had only this version of mutating policies",
-    ),
-    (
         "the 400 for an object with an old apiVersion has no warnings about its fields",
         "only current versions have a schema here",
     ),
@@ -74,7 +70,7 @@ def _served() -> Iterator[str]:
     for api_version in sorted(resources, key=lambda name: ("/" in name, name)):
         yield f"| {api_version} | {', '.join(sorted(resources[api_version]))} |"
     yield from ("", "Resources in italics are computed for each request, and are not stored.")
-    yield from (f"`{BETA}` is in discovery only if `--runtime-config` turns it on.", "")
+    yield from (f"`{BETA}` is served only if `--runtime-config` turns it on.", "")
 
 
 def _with_subresources(kind: Kind) -> str:
@@ -112,7 +108,6 @@ def _gates() -> Iterator[str]:
     for part, names in gates.WORKING.items():
         yield f"- {part}: {listed(names)}"
     yield from ("", f"These gates accept both values, and have no effect: {listed(gates.INNER)}")
-    yield from ("", f"These gates stay on even if set to `false`, which is logged: {listed(gates.ONCE_OFF)}")
     yield from ("", "These gates are on in Kubernetes, but not implemented. Setting one is logged:", "")
     for names, effect in gates.ABSENT.items():
         yield f"- {listed(names)}: {effect}"

@@ -202,12 +202,7 @@ class Server:
 
     def _app(self, authenticator: Authenticates) -> App:
         values = self.values
-        found = discovery.Discovery(
-            self.scheme,
-            reviews.EXTRAS,
-            external_address(values),
-            options.unlisted(values.runtime_config),
-        )
+        found = discovery.Discovery(self.scheme, reviews.EXTRAS, external_address(values))
         openapi = OpenApi(self.scheme, found.group_versions, reviews.EXTRAS)
         identity = ProxyIdentity(values.proxy_client_cert_file, values.proxy_client_key_file)
         self.aggregator = Aggregator(self.registry, self.scheme, found.group_versions(), identity)
@@ -267,14 +262,12 @@ class Server:
         values = self.values
         context = tls.kubelet_context(values)
         types = values.kubelet_preferred_address_types
-        given = values.changed("kubelet-preferred-address-types")
         return kubelet.NodeProxy(
             self.registry,
             self.scheme,
             context,
             types,
             insecure_context=tls.kubelet_context(values, verify=False),
-            skip_unknown_names=not given,
             timeout=values.kubelet_timeout,
         )
 

@@ -32,8 +32,7 @@ NO_TOKENS = (
     "--service-account-signing-key-file and --service-account-issuer are required flags: "
     "without them pods get no tokens"
 )
-# Kubernetes serves this version only if it is enabled. The first release of Hardway served it. So it is
-# served here too, but discovery lists it only if it is enabled.
+# As in Kubernetes, this version is served only if it is enabled.
 BETA = "admissionregistration.k8s.io/v1beta1"
 CAN_BE_OFF = frozenset(  # no part of this server needs them
     {
@@ -483,15 +482,8 @@ def turned_off(given: Sequence[str]) -> frozenset[str]:
     `api/beta` over `api/all`.
     """
     states = _api_states(given)
-    beta = states.get("api/beta", states.get("api/all", True))
+    beta = states.get("api/beta", states.get("api/all", False))
     return frozenset(name for name, on in {BETA: beta, **states}.items() if not on)
-
-
-def unlisted(given: Sequence[str]) -> frozenset[str]:
-    """The group versions that discovery leaves out although they are served."""
-    states = _api_states(given)
-    enabled = states.get(BETA, states.get("api/beta", states.get("api/all", False)))
-    return frozenset() if enabled else frozenset({BETA})
 
 
 def _api_states(given: Sequence[str]) -> dict[str, bool]:

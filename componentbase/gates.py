@@ -162,16 +162,6 @@ VALUES = {
     **{name: False for names in (*ABSENT, OPTIONAL, OFF) for name in names},
 }
 MISSING = {name: effect for names, effect in ABSENT.items() for name in names}
-_ONCE_OFF = """
-    DRAAdminAccess DRAPrioritizedList DRAResourceClaimDeviceStatus DRASchedulerFilterTimeout
-    DRADeviceTaints DynamicResourceAllocation KubeletPodResourcesDynamicResources
-    AggregatedDiscoveryRemoveBetaType APIServerTracing ClientsAllowCARotation CRDObservedGenerationTracking
-    KubeletCgroupDriverFromCRI KubeletSeparateDiskGC KubeletTracing LoggingBetaOptions
-    MutableCSINodeAllocatableCount PodLogsQuerySplitStreams ReloadKubeletClientCAFile SystemdWatchdog
-    VolumeAttributesClass
-"""
-ONCE_OFF = tuple(_ONCE_OFF.split())
-"""Released versions had these off, and accepted `false`. So that value is still accepted, with a note."""
 
 
 def parse(items: Sequence[str]) -> dict[str, object]:
@@ -216,12 +206,12 @@ def accepts(name: str, value: object, *, in_apiserver: bool = False) -> bool:
         return True
     if name in OPTIONAL:
         return not value or in_apiserver or not OPTIONAL[name]
-    return value is VALUES[name] or name in INNER or name in MISSING or name in ONCE_OFF
+    return value is VALUES[name] or name in INNER or name in MISSING
 
 
 def notes(given: Mapping[str, object]) -> list[str]:
     """A line for the log about each accepted value that lacks its full effect."""
-    lines = [f"feature gate {name} cannot be turned off" for name in ONCE_OFF if given.get(name) is False]
+    lines = []
     for name, effect in MISSING.items():
         if given.get(name) is True:
             lines.append(f"feature gate {name} is not implemented: {effect}")

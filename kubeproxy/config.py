@@ -155,7 +155,7 @@ def parse(document: Mapping[str, Any], default_mode: str = DEFAULT_MODE) -> Conf
     if document.get("apiVersion") != API_VERSION or document.get("kind") != "KubeProxyConfiguration":
         raise ConfigError(f"must be apiVersion {API_VERSION}, kind KubeProxyConfiguration")
     clusters = _networks(str(document.get("clusterCIDR") or "").split(","), "clusterCIDR")
-    mode = document.get("mode") or ("nftables" if _presumes_nftables(document, clusters) else default_mode)
+    mode = document.get("mode") or default_mode
     if mode not in MODES:
         raise ConfigError(f"mode: {mode!r} is not supported, only {', '.join(MODES)} are")
     if (local := document.get("detectLocalMode") or "ClusterCIDR") != "ClusterCIDR":
@@ -215,16 +215,6 @@ def _check_other_fields(document: Mapping[str, Any], mode: str) -> None:
         ipaddress.ip_address(document.get("bindAddress") or "0.0.0.0")
     except ValueError as error:
         raise ConfigError(f"bindAddress: {error}") from None
-
-
-def _presumes_nftables(document: Mapping[str, Any], clusters: tuple[str, ...]) -> bool:
-    """True if iptables would refuse or lose a setting. In released versions, no mode meant nftables."""
-    for_iptables = document.get("iptables") or {}
-    for name, value in document.get("nftables", {}).items():
-        is_set = value and value != "0s"  # kubeadm writes all fields, with zero values
-        if is_set and value != for_iptables.get(name):
-            return True
-    return _has_several_of_a_family(clusters)
 
 
 def _has_several_of_a_family(networks: tuple[str, ...]) -> bool:

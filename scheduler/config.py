@@ -205,7 +205,7 @@ def _profiles(entries: Sequence[Mapping[str, Any]]) -> tuple[Profile, ...]:
     for index, entry in enumerate(entries):
         where = f"profiles[{index}]"
         profile = _profile(entry, where)
-        if not profile.scheduler_name:
+        if not profile.scheduler_name or (len(entries) > 1 and "schedulerName" not in entry):
             raise ConfigError(f"{where}.schedulerName: required")
         if any(profile.scheduler_name == other.scheduler_name for other in profiles):
             raise ConfigError(f"{where}.schedulerName must be unique")
@@ -251,7 +251,7 @@ def _instances(items: Sequence[Mapping[str, Any]], where: str) -> dict[str, Plug
         if name not in made:
             raise ConfigError(f"{here}.name: unknown plugin {name!r}")
         if any(earlier.get("name") == name for earlier in items[:index]):
-            pluginargs.tolerate(f"{here}.name: repeated config for plugin {name!r}")
+            raise ConfigError(f"{here}.name: repeated config for plugin {name!r}")
         try:
             made[name] = pluginargs.make(name, item.get("args") or {})
         except pluginargs.ArgsError as error:
@@ -278,6 +278,8 @@ def _chosen(entry: Mapping[str, Any], where: str, defaults: Weights) -> Weights:
     """
     disabled = {item["name"] for item in entry.get("disabled") or ()}
     enabled = {item["name"]: int(item.get("weight") or 0) for item in entry.get("enabled") or ()}
+    if len(enabled) < len(entry.get("enabled") or ()):
+        raise ConfigError(f"{where}.enabled: a plugin is listed twice")
     for name in (disabled | set(enabled)) - {"*"}:
         if name not in PLUGINS:
             raise ConfigError(f"{where}: unknown plugin {name!r}")

@@ -5,7 +5,6 @@ Unknown arguments are refused by name. Upstream: apis/config/validation/validati
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Mapping
 from itertools import pairwise
 from typing import Any, cast
@@ -32,7 +31,6 @@ from scheduler.plugins.topology_spread import SYSTEM_DEFAULTS, TopologySpread
 from scheduler.plugins.volume_binding import VolumeBinding
 
 API_VERSION = "kubescheduler.config.k8s.io/v1"
-log = logging.getLogger(__name__)
 
 Args = Mapping[str, Any]
 
@@ -52,11 +50,6 @@ def integer(args: Args, name: str, default: int, low: int, high: int, where: str
     if not isinstance(value, int) or isinstance(value, bool) or not low <= value <= high:
         raise ArgsError(f"{where}{name}: must be an integer from {low} to {high}")
     return value
-
-
-def tolerate(problem: str) -> None:
-    """Warn of a harmless mistake. Earlier releases accepted it, and their files must keep working."""
-    log.warning("kube-scheduler would refuse this configuration: %s", problem)
 
 
 def _texts(args: Args, name: str, where: str = "") -> list[str]:
@@ -116,13 +109,13 @@ def _fit(args: Args) -> Plugin:
     if kind not in strategies:
         raise ArgsError(f"scoringStrategy.type: unknown strategy {kind!r}")
     if kind != "RequestedToCapacityRatio" and wanted.get("requestedToCapacityRatio") is not None:
-        tolerate(f"scoringStrategy.requestedToCapacityRatio: cannot be set with the type {kind}")
+        raise ArgsError(f"scoringStrategy.requestedToCapacityRatio: cannot be set with the type {kind}")
     for field in ("ignoredResources", "ignoredResourceGroups"):
         for index, name in enumerate(_texts(args, field)):
             for problem in meta.qualified_name(name):
-                tolerate(f"{field}[{index}]: {problem}")
+                raise ArgsError(f"{field}[{index}]: {problem}")
             if field == "ignoredResourceGroups" and "/" in name:
-                tolerate(f"{field}[{index}]: a group is only the part of a name before the '/'")
+                raise ArgsError(f"{field}[{index}]: a group is only the part of a name before the '/'")
     default = [{"name": "cpu"}, {"name": "memory"}]
     return ResourcesFit(
         strategies[kind](),
@@ -138,9 +131,9 @@ def _balanced(args: Args) -> Plugin:
     names: list[str] = []
     for index, (name, weight) in enumerate(_resources(items, "resources")):
         if name in names:
-            tolerate(f"resources[{index}].name: {name!r} is repeated")
+            raise ArgsError(f"resources[{index}].name: {name!r} is repeated")
         if weight != 1:
-            tolerate(f"resources[{index}].weight: must be 1")
+            raise ArgsError(f"resources[{index}].weight: must be 1")
         names.append(name)
     return BalancedAllocation(tuple(names))
 
@@ -203,7 +196,7 @@ def _topology_spread(args: Args) -> Plugin:
     pairs = [(item.get("topologyKey"), item.get("whenUnsatisfiable")) for item in given]
     for index, pair in enumerate(pairs):
         if pair in pairs[:index]:
-            tolerate(f"defaultConstraints[{index}]: topologyKey and whenUnsatisfiable are repeated")
+            raise ArgsError(f"defaultConstraints[{index}]: topologyKey and whenUnsatisfiable are repeated")
     return TopologySpread(tuple(_default(item, i) for i, item in enumerate(given)), system=False)
 
 
@@ -229,7 +222,7 @@ def _preemption(args: Args) -> Plugin:
     percentage = integer(args, "minCandidateNodesPercentage", usual.percentage, 0, 100)
     absolute = integer(args, "minCandidateNodesAbsolute", usual.absolute, 0, 2**31 - 1)
     if percentage == absolute == 0:
-        tolerate("minCandidateNodesPercentage: cannot be 0 if minCandidateNodesAbsolute is 0 too")
+        raise ArgsError("minCandidateNodesPercentage: cannot be 0 if minCandidateNodesAbsolute is 0 too")
     return DefaultPreemption(percentage, absolute)
 
 
@@ -241,10 +234,7 @@ def _volume_binding(args: Args) -> Plugin:
 def _dynamic_resources(args: Args) -> Plugin:
     # The second is for devices with `bindingConditions`, which are refused by name.
     _only(args, "", "filterTimeout", "bindingTimeout")
-    try:
-        _seconds(args, "bindingTimeout", least=1)
-    except ArgsError as error:
-        tolerate(str(error))
+    _seconds(args, "bindingTimeout", least=1)
     seconds = _seconds(args, "filterTimeout", least=0)
     return DynamicResources() if seconds is None else DynamicResources(seconds)
 

@@ -11,7 +11,7 @@ from apiserver.auth.authorize import Attributes, Union
 from apiserver.registry.call import Call
 from apiserver.request.user import service_account
 from componentbase.cel import libraries
-from componentbase.cel.expressions import Scope, stored
+from componentbase.cel.expressions import Scope, compiled
 from componentbase.cel.runtime import LIMIT, Failed, Unusable
 from componentbase.cel.types import DYN
 from componentbase.cel.values import parse_timestamp
@@ -111,7 +111,7 @@ class Facts:
         """The value of an expression. Raises Failed if it does not compile or fails."""
         self._budget.check()
         try:
-            program = stored(text, scope)
+            program = compiled(text, scope)
         except Unusable as error:
             raise Failed(str(error)) from None
         try:
@@ -134,7 +134,7 @@ class Facts:
             name, text = variable["name"], variable["expression"]
             found.expressions[name] = text, scope
             try:
-                scope = scope.having(name, stored(text, scope).returns)
+                scope = scope.having(name, compiled(text, scope).returns)
             except Unusable:
                 scope = scope.having(name, DYN)
         self.values["variables"] = found

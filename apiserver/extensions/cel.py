@@ -20,8 +20,7 @@ from apiserver.extensions.ratcheting import NEVER_RATCHETED, is_unchanged, old_i
 from apiserver.extensions.rules import field_path
 from apiserver.extensions.structural import EMBEDDED, MISSING, RULES, Schema
 from componentbase import features
-from componentbase.cel.runtime import LIMIT, Failed, Overspent, Program, Unusable, older
-from componentbase.cel.types import DYN
+from componentbase.cel.runtime import LIMIT, Failed, Overspent, Program, Unusable
 from componentbase.cel.values import NOTHING, Malformed, Optional
 
 BUDGET = 10 * LIMIT  # the cost limit of all rules together, for one object
@@ -93,25 +92,25 @@ class Rules:
             yield from run.causes
 
 
-def compile_rules(schema: Schema, *, is_root: bool = True, is_stored: bool = True) -> Rules:
-    """Only a stored schema may have rules that fail the type check: an earlier release accepted them."""
-    return Rules(_node(schema, is_stored, is_root=is_root))
+def compile_rules(schema: Schema, *, is_root: bool = True) -> Rules:
+    """Compile the rules of a schema. A rule that does not compile reports that error when it is run."""
+    return Rules(_node(schema, is_root=is_root))
 
 
-def _node(schema: Schema, is_stored: bool, *, is_root: bool = False) -> Node | None:
+def _node(schema: Schema, *, is_root: bool = False) -> Node | None:
     is_root = is_root or bool(schema.get(EMBEDDED))
     properties = {}
     for name, member in (schema.get("properties") or {}).items():
-        node = _node(member, is_stored)
-        if node is not None and (is_stored or declared(member) is not None):
+        node = _node(member)
+        if node is not None and declared(member) is not None:
             properties[name] = node
     below = {
-        name: _node(schema[name], is_stored) if isinstance(schema.get(name), Mapping) else None
+        name: _node(schema[name]) if isinstance(schema.get(name), Mapping) else None
         for name in ("items", "additionalProperties")
     }
     if schema.get("type") == "object" and below["items"] is not None:
         below["items"] = _without_type(below["items"])
-    rules = tuple(_rules(schema, is_stored, is_root=is_root)) if schema.get(RULES) else ()
+    rules = tuple(_rules(schema, is_root=is_root)) if schema.get(RULES) else ()
     if not rules and not properties and not any(below.values()):
         return None
     convert = converter(schema, is_root=is_root) if rules else None
@@ -124,13 +123,11 @@ def _without_type(items: Node) -> Node:
     return Node(items.schema, rules, convert=None, properties={}, items=None, rest=None)
 
 
-def _rules(schema: Schema, is_stored: bool, *, is_root: bool) -> Iterator[Rule]:
+def _rules(schema: Schema, *, is_root: bool) -> Iterator[Rule]:
     known, found = compiled(schema, is_root=is_root)
     for at, rule in enumerate(schema[RULES]):
         text = rule.get("rule", "")
         program = found[at].rule if known else Unusable()
-        if isinstance(program, Unusable) and is_stored:
-            program = _older(text, program)
         if isinstance(program, Unusable):
             yield Rule(text, None, broken=f"rule compile error: {program}" if known else _NO_TYPE)
             continue
@@ -145,14 +142,6 @@ def _rules(schema: Schema, is_stored: bool, *, is_root: bool) -> Iterator[Rule]:
             "oldSelf" in program.used,
             bool(rule.get("optionalOldSelf")),
         )
-
-
-def _older(text: str, why: Unusable) -> Program | Unusable:
-    """Compile a stored rule without type checks, if possible. `why` is returned if not."""
-    try:
-        return Program(text, older({"self": DYN, "oldSelf": DYN}))
-    except Unusable:
-        return why
 
 
 def _field_path(rule: Mapping[str, Any], schema: Schema) -> str:

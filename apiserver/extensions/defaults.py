@@ -44,6 +44,6 @@ def _fits(schema: Schema, path: str, *, is_resource: bool, in_metadata: bool) ->
         wrong = list(validation.validate_part(given, schema, path))
     if not wrong and not in_metadata:
         # A default must pass both when an update keeps it, and when it is first set.
-        rules = cel.compile_rules(schema, is_root=is_resource, is_stored=False)
+        rules = cel.compile_rules(schema, is_root=is_resource)
         wrong = list(rules.check(given, given, path, ratcheting=False)) or list(rules.check(given, path=path))
     yield from wrong

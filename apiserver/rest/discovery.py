@@ -74,18 +74,9 @@ class Nowhere:
 
 
 class Discovery:
-    """The discovery documents, built from the scheme. `elsewhere` may be replaced while the server runs.
-    Group versions in `unlisted` are served if a request names them.
-    """
+    """The discovery documents, built from the scheme. `elsewhere` may be replaced while the server runs."""
 
-    def __init__(
-        self,
-        scheme: Scheme,
-        extras: Iterable[Extra],
-        server_address: str,
-        unlisted: frozenset[str] = frozenset(),
-    ) -> None:
-        self._unlisted = unlisted
+    def __init__(self, scheme: Scheme, extras: Iterable[Extra], server_address: str) -> None:
         self._scheme = scheme
         self._extras = tuple(extras)
         self._server_address = server_address
@@ -180,8 +171,7 @@ class Discovery:
 
     def _groups(self) -> dict[str, list[str]]:
         """All groups with their versions, also those of other servers, in the order of the APIServices."""
-        listed = [each for each in self.group_versions() if "/".join(each) not in self._unlisted]
-        return self.elsewhere.order(listed)
+        return self.elsewhere.order(self.group_versions())
 
     def group_versions(self) -> list[tuple[str, str]]:
         """The group versions that this server serves itself."""

@@ -11,7 +11,6 @@ import socket
 import ssl
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from dataclasses import replace
-from typing import NamedTuple
 from urllib.parse import quote, urlencode
 
 from apimachinery import errors
@@ -30,7 +29,6 @@ from apiserver.rest.reverseproxy import CONNECT_SECONDS, closing, hand_on
 from componentbase import features, tlsutil
 from componentbase.http.client import DIAL_TIMEOUT
 
-RESOLVE_TIMEOUT = 2.0
 DEFAULT_PORT = 10250
 MAX_ERROR_BYTES = 4096
 UPGRADES = {"exec": "exec", "attach": "attach", "portforward": "portForward"}
@@ -38,18 +36,6 @@ GATED_PROTOCOLS = {
     "v5.channel.k8s.io": "TranslateStreamCloseWebsocketRequests",
     "SPDY/3.1+portforward.k8s.io": "PortForwardWebsockets",
 }
-
-
-class _Kubelet(NamedTuple):
-    url: str
-    unknown_name: str = ""  # the node's preferred address, if it was skipped because it does not resolve
-
-    def explain(self, error: Exception) -> str:
-        """Why it was not reached. A skipped name comes first: Kubernetes would have stopped at that."""
-        why = dialerrors.describe(self.url, error)
-        if self.unknown_name:
-            return f"{dialerrors.no_such_host(self.unknown_name)} (and at the next address: {why})"
-        return why
 
 
 async def _resolve(host: str, seconds: float) -> list[str]:
@@ -60,11 +46,6 @@ async def _resolve(host: str, seconds: float) -> list[str]:
     except (OSError, UnicodeError):
         return []
     return [str(entry[4][0]) for entry in found]
-
-
-async def resolves(host: str) -> bool:
-    """True for an address, and for a name that has one."""
-    return bool(await _resolve(host, RESOLVE_TIMEOUT))
 
 
 async def _proxyable_address(host: str) -> str:
@@ -91,7 +72,6 @@ class NodeProxy:
         address_types: Sequence[str],
         *,
         insecure_context: ssl.SSLContext,
-        skip_unknown_names: bool,
         timeout: float,
     ) -> None:
         """`insecure_context` has our client certificate too, but accepts any certificate of a kubelet.
@@ -100,7 +80,6 @@ class NodeProxy:
         """
         self._timeout = timeout
         self._insecure_context = insecure_context
-        self._skip_unknown_names = skip_unknown_names
         self._registry = registry
         self._scheme = scheme
         self._context = context
@@ -161,7 +140,7 @@ class NodeProxy:
         """Pass a request on to a node's kubelet, or with `[https:]name:port` to another port of the node."""
         scheme, name, port = split_name(request.info.name)
         node = (await self._registry.reader.get(kind, "", name, "0")).decoded()
-        base = (await self._kubelet_of_node(node)).url
+        base = self._kubelet_of_node(node)
         host, _, own = base.removeprefix("https://").rpartition(":")
         address = await _proxyable_address(host.strip("[]"))
         if not port or port == own:
@@ -173,13 +152,14 @@ class NodeProxy:
     async def _pod(self, request: Request, kind: Kind) -> Object:
         return (await self._registry.reader.get(kind, request.info.namespace, request.info.name)).decoded()
 
-    async def _kubelet_of_pod(self, pod: Object) -> _Kubelet:
+    async def _kubelet_of_pod(self, pod: Object) -> str:
         nodes = self._scheme.resource("", "v1", "nodes")
         assert nodes is not None
         node = (await self._registry.reader.get(nodes, "", pod["spec"]["nodeName"], "0")).decoded()
-        return await self._kubelet_of_node(node)
+        return self._kubelet_of_node(node)
 
-    async def _kubelet_of_node(self, node: Object) -> _Kubelet:
+    def _kubelet_of_node(self, node: Object) -> str:
+        """The URL of the kubelet, with the node's address of the most preferred type."""
         status = node.get("status") or {}
         port = ((status.get("daemonEndpoints") or {}).get("kubeletEndpoint") or {}).get(
             "Port"
@@ -190,25 +170,22 @@ class NodeProxy:
         ]
         if not hosts:
             raise errors.internal_error(f"no preferred addresses found; known addresses: {addresses}")
-        preferred = hosts[0]
-        # Units of earlier releases lack the flag, and their machines may not know each other by name.
-        while self._skip_unknown_names and len(hosts) > 1 and not await resolves(hosts[0]):
-            del hosts[0]
         host = f"[{hosts[0]}]" if ":" in hosts[0] else hosts[0]
-        return _Kubelet(f"https://{host}:{port}", "" if hosts[0] == preferred else preferred)
+        return f"https://{host}:{port}"
 
     async def _tunnel(
-        self, request: Request, kubelet: _Kubelet, path: str, query: list[tuple[str, str]]
+        self, request: Request, kubelet: str, path: str, query: list[tuple[str, str]]
     ) -> AnyResponse:
         headers = {name: value for name, value in request.headers.items() if name not in HOP_HEADERS}
         headers["connection"] = "Upgrade"
-        url = f"{kubelet.url}{path}?{urlencode(query)}" if query else kubelet.url + path
+        url = f"{kubelet}{path}?{urlencode(query)}" if query else kubelet + path
         try:
             response = await tunnel(
                 request, url, self._context, headers, seconds=self._timeout or DIAL_TIMEOUT
             )
         except (OSError, ValueError) as error:
-            raise errors.status(500, "", f"error dialing backend: {kubelet.explain(error)}") from error
+            why = dialerrors.describe(kubelet, error)
+            raise errors.status(500, "", f"error dialing backend: {why}") from error
         if isinstance(response, Response) and response.status >= 400 and "json" not in response.content_type:
             # kubectl reads a text with a colon as YAML, and then prints an error without a message.
             assert isinstance(response.body, bytes)
@@ -216,7 +193,7 @@ class NodeProxy:
         return response
 
     async def _read(
-        self, kubelet: _Kubelet, path: str, query: list[tuple[str, str]], context: ssl.SSLContext
+        self, kubelet: str, path: str, query: list[tuple[str, str]], context: ssl.SSLContext
     ) -> Stream:
         """Pass on a text from the kubelet as a stream.
         A refusal by the kubelet is returned with its own message.
@@ -230,7 +207,7 @@ class NodeProxy:
         )
         built = client.build_request(
             "GET",
-            kubelet.url + path,
+            kubelet + path,
             params=httpx.QueryParams(tuple(query)),
             headers={"accept-encoding": "identity"},
         )
@@ -238,7 +215,8 @@ class NodeProxy:
             response = await client.send(built, stream=True)
         except (httpx.HTTPError, OSError) as error:
             await client.aclose()
-            raise errors.status(500, "", f'Get "{built.url}": {kubelet.explain(error)}') from error
+            why = dialerrors.describe(kubelet, error)
+            raise errors.status(500, "", f'Get "{built.url}": {why}') from error
         body = closing(client, response)
         if response.status_code >= 400:
             raise _from_kubelet(response.status_code, await _read_error(body))

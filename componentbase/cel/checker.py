@@ -47,7 +47,6 @@ class Environment:
     variables: Mapping[str, Type]
     functions: Functions
     named: Mapping[str, Type] = field(default_factory=dict)
-    older: bool = False  # for expressions that were stored before this checker existed
     binds: bool = False  # it has the macro `cel.bind`
 
 

@@ -10,7 +10,7 @@ from typing import Any
 from apimachinery import field, meta
 from apimachinery.errors import Cause
 from componentbase.cel import libraries, literals, types
-from componentbase.cel.runtime import Environment, Program, Unusable, environment_of, older
+from componentbase.cel.runtime import Environment, Program, Unusable, environment_of
 from componentbase.cel.types import BOOL, DYN, INT, STRING, TIMESTAMP, Type, list_of, map_of
 
 MAX_CONDITIONS = 64
@@ -119,22 +119,6 @@ def compiled(text: str, scope: Scope) -> Program:
     if scope.variables is not None:
         names["variables"] = _object("variables", **dict(scope.variables))
     return Program(text, environment_of(names, patches=scope.patches))
-
-
-@lru_cache(COMPILED)
-def stored(text: str, scope: Scope) -> Program:
-    """Compile an expression of a policy or webhook that is already stored. Raises Unusable.
-
-    If it no longer passes the type check, it is compiled without types.
-    """
-    try:
-        return compiled(text, scope)
-    except Unusable as error:
-        loose = {name: kind if name.startswith("auth") else DYN for name, kind in _NAMES.items()}
-        try:
-            return Program(text, older({**loose, "params": DYN, "variables": DYN}))
-        except Unusable:
-            raise error from None
 
 
 def compiles(text: str, path: str, scope: Scope, returns: Sequence[Type] = (BOOL,)) -> Iterator[Cause]:

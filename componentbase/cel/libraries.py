@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
-from dataclasses import replace
 from typing import Any
 
 from componentbase.cel import kubernetes, lists, literals, operators, standard, texts, types
@@ -103,10 +102,6 @@ FUNCTIONS: Functions = grouped(_every())
 PATCHES: Functions = {
     **FUNCTIONS,
     **grouped([Overload("jsonpatch.escapeKey", (STRING,), STRING, _escape, price=texts.once)]),
-}
-OLDER: Functions = {
-    **PATCHES,
-    "sign": (*FUNCTIONS["sign"], *(replace(each, member=True) for each in FUNCTIONS["sign"])),
 }
 _PLAIN = (
     *(types.BOOL, types.BYTES, types.DOUBLE, types.DURATION, types.INT, types.NULL, types.STRING),

@@ -35,10 +35,9 @@ class Program:
 
     def __init__(self, text: str, environment: Environment) -> None:
         try:
-            self.tree: Node = parse(text, binds=environment.older or environment.binds)
+            self.tree: Node = parse(text, binds=environment.binds)
             self.used = frozenset(check(self.tree, environment, text))
-            if not environment.older:
-                literals.check(self.tree, text)
+            literals.check(self.tree, text)
             planner = Planner(tuple(environment.variables))
             self._run = planner.plan(self.tree)
         except Invalid as error:
@@ -92,15 +91,6 @@ def plain(value: Any) -> Any:
     return values.plain(value)
 
 
-def older(variables: Mapping[str, Type]) -> Environment:
-    """The environment for stored expressions that no longer compile.
-
-    Earlier versions of this server did not check types and accepted more than Kubernetes. Expressions that
-    they stored still run.
-    """
-    return Environment(variables, libraries.OLDER, libraries.MADE, older=True)
-
-
 def environment_of(variables: Mapping[str, Type], *, patches: bool = False) -> Environment:
     """The environment with these variables and all libraries. `patches` adds the types for mutations."""
     functions = libraries.PATCHES if patches else libraries.FUNCTIONS
@@ -116,7 +106,6 @@ __all__ = [
     "Program",
     "Unusable",
     "environment_of",
-    "older",
     "plain",
     "result_type",
 ]

@@ -134,10 +134,7 @@ class KubeletConfig:
     max_open_files: int = 1_000_000
     protect_kernel_defaults: bool = False
     closes_loopback: bool = True
-    fail_swap_on: bool | None = None
-    """Kubernetes' default is true. Here the default only warns, since files of the first release run on
-    machines that swap.
-    """
+    fail_swap_on: bool = True
     fail_cgroup_v1: bool = False
     feature_gates: tuple[str, ...] = ()  # as in the flag
     verbosity: int = 0

@@ -21,8 +21,6 @@ def check(config: KubeletConfig, proc: Path = Path("/proc"), mount: Path = cgrou
         raise ConfigurationError(
             "kubelet is configured to not run on a host using cgroup v1: set failCgroupV1: false"
         )
-    if config.fail_swap_on is None and swap_is_on(proc):
-        log.warning("this machine swaps; a kubelet of Kubernetes needs failSwapOn: false to run here")
     if config.fail_swap_on and swap_is_on(proc):
         raise ConfigurationError(
             "running with swap on is not supported, please disable swap or set failSwapOn: false"

@@ -24,6 +24,7 @@ from apiserver.auth.webhooktokens import REVIEW_SCHEMA, WebhookTokens
 from apiserver.bootstrap.hooks import Bootstrap
 from apiserver.bootstrap.kubernetes_service import KubernetesService
 from apiserver.flowcontrol.flow import FlowControl
+from apiserver.kinds import served_kinds
 from apiserver.registry.registry import Registry
 from apiserver.registry.webhookclient import poster
 from apiserver.reloading import Reloader
@@ -84,10 +85,10 @@ def serving_rows(place: Place) -> list[Row]:
     }
     discovery = {
         "--external-hostname=api.test": ("server_address", f"api.test:{port}"),
-        "--runtime-config=api/beta=true": ("unlisted", []),
     }
     return [
         *passed_to(serve, listener),
+        *passed_to(served_kinds, {"--runtime-config=api/beta=true": ("versions_turned_off", [])}),
         *wiringrows.tls_rows(place),
         *passed_to(tlsutil.server_context, {"--disable-http2-serving=true": ("http2", False)}),
         *passed_to(build_chain, chain),

@@ -145,7 +145,7 @@ def test_each_gate_that_users_can_switch_is_read() -> None:
         ("ContainerCheckpoint=true", True, True),
         ("ContainerCheckpoint=false", True, False),
         ("KubeletCgroupDriverFromCRI=true", True, False),
-        ("KubeletCgroupDriverFromCRI=false", True, True),
+        ("KubeletCgroupDriverFromCRI=false", False, False),
         ("kube:GangScheduling=0", True, False),
         ("GangScheduling=true", False, False),
         ("MaxUnavailableStatefulSet=true", True, False),

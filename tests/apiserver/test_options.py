@@ -71,22 +71,21 @@ def test_an_api_can_be_turned_off() -> None:
 
 
 @pytest.mark.parametrize(
-    ("flags", "served", "listed"),
+    ("flags", "served"),
     [
-        ("", True, False),
-        ("--runtime-config=api/all=true", True, True),
-        ("--runtime-config=api/beta=true", True, True),
-        ("--runtime-config=admissionregistration.k8s.io/v1beta1=true", True, True),
-        ("--runtime-config=api/all=true,api/beta=false", False, False),
-        ("--runtime-config=api/beta=true,admissionregistration.k8s.io/v1beta1=false", False, False),
-        ("--runtime-config=autoscaling/v1=false", True, False),
+        ("", False),
+        ("--runtime-config=api/all=true", True),
+        ("--runtime-config=api/beta=true", True),
+        ("--runtime-config=admissionregistration.k8s.io/v1beta1=true", True),
+        ("--runtime-config=api/all=true,api/beta=false", False),
+        ("--runtime-config=api/beta=true,admissionregistration.k8s.io/v1beta1=false", False),
+        ("--runtime-config=autoscaling/v1=false", False),
     ],
 )
-def test_a_beta_is_listed_when_it_is_enabled(flags: str, served: bool, listed: bool) -> None:
+def test_a_beta_is_served_when_it_is_enabled(flags: str, served: bool) -> None:
     values = options.parse([*KUBEADM.split(), *flags.split()])
     assert options.check(values) == []
     assert (options.BETA not in options.turned_off(values.runtime_config)) == served
-    assert (options.BETA not in options.unlisted(values.runtime_config)) == listed
 
 
 def test_a_policy_made_as_beta_is_one_of_v1() -> None:
@@ -100,7 +99,7 @@ def test_a_policy_made_as_beta_is_one_of_v1() -> None:
             assert found["apiVersion"] == "admissionregistration.k8s.io/v1"
             assert len((await api.ok("GET", group))["versions"]) == 2
         async with harness() as api:
-            assert (await api.ok("GET", f"{group}/v1beta1/mutatingadmissionpolicybindings"))["items"] == []
+            await api.fails(404, "NotFound", "GET", f"{group}/v1beta1/mutatingadmissionpolicybindings")
             assert [item["version"] for item in (await api.ok("GET", group))["versions"]] == ["v1"]
 
     asyncio.run(body())

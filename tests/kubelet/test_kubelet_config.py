@@ -171,10 +171,6 @@ def test_zeros_mean_the_default_as_kubeadm_writes_them() -> None:
         ),
         ({"featureGates": {"ImageVolume": True}}, {"feature_gates": ("ImageVolume=True",)}),
         ({"featureGates": {"SystemdWatchdog": True}}, {}),
-        (
-            {"featureGates": {"SystemdWatchdog": False}},
-            {"notes": ("feature gate SystemdWatchdog cannot be turned off",)},
-        ),
         ({"healthzPort": 0, "logging": {"verbosity": 4}}, {"healthz_port": 0, "verbosity": 4}),
     ],
 )
@@ -197,11 +193,8 @@ def test_the_machine_must_be_as_the_file_says(tmp_path: Path, caplog: pytest.Log
         preflight.check(KubeletConfig(protect_kernel_defaults=True), tmp_path, tmp_path)
     (tmp_path / "swaps").write_text("Filename Type Size Used Priority\n/swap file 1 0 -2\n")
     with pytest.raises(ConfigurationError, match="running with swap on is not supported"):
-        preflight.check(KubeletConfig(fail_swap_on=True), tmp_path, tmp_path)
+        preflight.check(KubeletConfig(), tmp_path, tmp_path)
     preflight.check(KubeletConfig(fail_swap_on=False), tmp_path, tmp_path)
-    assert not caplog.messages
-    preflight.check(KubeletConfig(), tmp_path, tmp_path)
-    assert "failSwapOn: false" in caplog.messages[0]
 
 
 def test_flags_win_over_the_file(tmp_path: Path) -> None:

@@ -72,8 +72,8 @@ nftables:
         ({"metricsBindAddress": "127.0.0.1:65536"}, "metricsBindAddress"),
         ({"clusterCIDR": "ten"}, "clusterCIDR"),
         ({"detectLocalMode": "BridgeInterface"}, "detectLocalMode"),
-        ({"nftables": {"minSyncPeriod": "soon"}}, "nftables.minSyncPeriod"),
-        ({"nftables": {"masqueradeBit": 3}}, "nftables.masqueradeBit"),
+        ({"mode": "nftables", "nftables": {"minSyncPeriod": "soon"}}, "nftables.minSyncPeriod"),
+        ({"mode": "nftables", "nftables": {"masqueradeBit": 3}}, "nftables.masqueradeBit"),
         ({"healthzBindAddress": "host:port"}, "healthzBindAddress"),
         ({"kind": "KubeletConfiguration"}, "KubeProxyConfiguration"),
     ],
@@ -149,7 +149,7 @@ def test_an_unknown_flag_stops_the_daemon(capfd: pytest.CaptureFixture[str]) -> 
 def test_the_mode_chooses_the_section_that_counts() -> None:
     sections = {"iptables": {"minSyncPeriod": "2s"}, "nftables": {"minSyncPeriod": "3s"}}
     assert config.parse({**HEAD, **sections, "mode": "iptables"}).min_sync_period == 2.0
-    assert config.parse({**HEAD, **sections}).min_sync_period == 3.0
+    assert config.parse({**HEAD, **sections, "mode": "nftables"}).min_sync_period == 3.0
     assert config.parse({**HEAD, **sections, "mode": "userspace"}).min_sync_period == 2.0, "as kube-proxy did"
 
 
@@ -171,11 +171,11 @@ def test_flags_set_fields_only_without_a_file(tmp_path: Path) -> None:
         ({}, "iptables"),
         ({"mode": "", "nftables": {"masqueradeAll": False, "syncPeriod": "0s"}}, "iptables"),
         ({"iptables": {"masqueradeAll": True}, "nftables": {"masqueradeAll": True}}, "iptables"),
-        ({"nftables": {"masqueradeAll": True}}, "nftables"),
-        ({"clusterCIDR": "10.1.0.0/16,10.2.0.0/16"}, "nftables"),
+        ({"nftables": {"masqueradeAll": True}}, "iptables"),
+        ({"mode": "nftables"}, "nftables"),
     ],
 )
-def test_no_mode_means_iptables_unless_the_file_needs_nftables(fields: dict[str, object], mode: str) -> None:
+def test_no_mode_means_iptables(fields: dict[str, object], mode: str) -> None:
     assert config.parse({**HEAD, **fields}).mode == mode
 
 

@@ -28,7 +28,15 @@ def test_profiles_choose_plugins_and_weights() -> None:
         "score": {"disabled": [{"name": "*"}], "enabled": [{"name": "ImageLocality", "weight": 7}]},
         "filter": {"disabled": [{"name": "NodePorts"}]},
     }
-    config = parse({**BASE, "profiles": [{"schedulerName": "mine", "plugins": plugins}, {}]})
+    config = parse(
+        {
+            **BASE,
+            "profiles": [
+                {"schedulerName": "mine", "plugins": plugins},
+                {"schedulerName": "default-scheduler"},
+            ],
+        }
+    )
     mine, default = config.profiles
     assert [(plugin.name, weight) for plugin, weight in mine.scores] == [("ImageLocality", 7)]
     assert "NodePorts" not in [plugin.name for plugin in mine.filters]
@@ -55,7 +63,10 @@ def test_profiles_choose_plugins_and_weights() -> None:
             "plugins.bind: needs a plugin",
         ),
         ({"profiles": [{"plugins": {"filter": {"enabled": [{"name": "Nope"}]}}}]}, "unknown plugin 'Nope'"),
-        ({"profiles": [{}, {}]}, "unique"),
+        ({"profiles": [{"schedulerName": "a"}] * 2}, "unique"),
+        ({"profiles": [{"schedulerName": "a"}, {}]}, "profiles[1].schedulerName: required"),
+        ({"profiles": [{"pluginConfig": [{"name": "NodeAffinity"}] * 2}]}, "repeated config"),
+        ({"profiles": [{"plugins": {"filter": {"enabled": [{"name": "NodeName"}] * 2}}}]}, "listed twice"),
         ({"profiles": [{"schedulerName": ""}]}, "profiles[0].schedulerName: required"),
         ({"profiles": [{"plugins": {"placementScore": {"enabled": [{"name": "X"}]}}}]}, "groups of pods"),
         ({"clientConnection": {"burst": -1}}, "clientConnection.burst"),
@@ -79,7 +90,6 @@ def test_what_is_not_supported_is_named(change: dict[str, Any], named: str, tmp_
         {"percentageOfNodesToScore": 50, "delayCacheUntilActive": False},
         {"enableProfiling": True, "enableContentionProfiling": True},
         {"profiles": [{"plugins": {"placementGenerate": {}, "placementScore": {}}}]},
-        {"profiles": [{"pluginConfig": [{"name": "NodeAffinity"}] * 2}]},
         {"leaderElection": {"resourceLock": "", "leaseDuration": "0s"}},
         {"podInitialBackoffSeconds": 1, "podMaxBackoffSeconds": 10},
         {

@@ -197,8 +197,7 @@ def test_what_is_wrong_is_named(name: str, args: dict[str, Any], named: str) -> 
         ("DynamicResources", {"bindingTimeout": "10ms"}, "bindingTimeout"),
     ],
 )
-def test_a_harmless_mistake_that_a_release_accepted_gets_a_warning(
-    plugin: str, args: dict[str, Any], named: str, caplog: pytest.LogCaptureFixture
-) -> None:
-    assert pluginargs.make(plugin, args).name == plugin
-    assert named in caplog.text
+def test_what_kube_scheduler_refuses_is_refused(plugin: str, args: dict[str, Any], named: str) -> None:
+    with pytest.raises(pluginargs.ArgsError) as refused:
+        pluginargs.make(plugin, args)
+    assert named in str(refused.value)

@@ -280,7 +280,7 @@
   kind: IPAddress
   metadata: {name: 10.98.0.1, labels: {a: b}}
   spec: {parentRef: {group: example.com, resource: gateways, namespace: default, name: g}}
-- apiVersion: admissionregistration.k8s.io/v1beta1
+- apiVersion: admissionregistration.k8s.io/v1
   kind: MutatingAdmissionPolicy
   metadata: {name: x}
   spec:

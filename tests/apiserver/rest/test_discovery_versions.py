@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from apiserver.kinds import SCHEME
-from apiserver.rest.discovery import Discovery, Extra, wants_aggregated
+from apiserver.rest.discovery import Discovery, wants_aggregated
 
 DISCOVERY = Discovery(SCHEME, [], "127.0.0.1:6443")
 AGGREGATED = "application/json;g=apidiscovery.k8s.io;v={};as=APIGroupDiscoveryList"
@@ -64,10 +64,3 @@ def test_the_newest_version_is_preferred() -> None:
 def test_the_entry_of_a_resource(name: str, expected: dict[str, Any]) -> None:
     (entry,) = (each for each in document("api/v1")["resources"] if each["name"] == name)
     assert {key: entry.get(key) for key in expected} == expected
-
-
-def test_an_unlisted_version_is_served_on_request() -> None:
-    extras = [Extra("x.io", "v1", "reviews", "Review", False), Extra("x.io", "v2", "checks", "Check", False)]
-    discovery: Any = Discovery(SCHEME, extras, "", frozenset({"x.io/v2"}))
-    assert [each["version"] for each in discovery.group("x.io")["versions"]] == ["v1"]
-    assert [each["name"] for each in discovery.resources("x.io", "v2")["resources"]] == ["checks"]

@@ -121,22 +121,16 @@ __all__ = ["Inventory"]
 
 
 @pytest.mark.parametrize(
-    ("types", "known_name", "reached"),
+    ("types", "reached"),
     [
-        ("", False, True),  # a unit of an earlier release, on a machine that does not know the name
-        ("", True, False),
-        ("Hostname,InternalIP", False, False),
-        ("ExternalIP,InternalIP,Hostname", True, True),
-        ("ExternalIP", True, False),
+        ("", False),
+        ("Hostname,InternalIP", False),
+        ("ExternalIP,InternalIP,Hostname", True),
+        ("ExternalIP", False),
     ],
 )
-def test_the_preferred_address_is_used(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, types: str, known_name: bool, reached: bool
-) -> None:
+def test_the_preferred_address_is_used(tmp_path: Path, types: str, reached: bool) -> None:
     """The kubelet listens only at its InternalIP."""
-
-    async def resolves(host: str) -> bool:
-        return known_name
 
     async def test(api: Harness, port: int) -> None:
         node = await api.ok("GET", "/api/v1/nodes/n1")
@@ -144,27 +138,8 @@ def test_the_preferred_address_is_used(
         await api.ok("PUT", "/api/v1/nodes/n1/status", node)
         assert ((await api.call("GET", f"{PODS}/p/log")).status_code == 200) == reached
 
-    monkeypatch.setattr("apiserver.rest.kubelet.resolves", resolves)
     flags = [f"--kubelet-preferred-address-types={types}"] if types else []
     asyncio.run(with_node(tmp_path, test, *flags))
-
-
-def test_a_name_that_does_not_resolve_is_blamed_first(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async def resolves(host: str) -> bool:
-        return False
-
-    async def test(api: Harness, port: int) -> None:
-        node = await api.ok("GET", "/api/v1/nodes/n1")
-        node["status"]["addresses"].append({"type": "Hostname", "address": "n1"})
-        await api.ok("PUT", "/api/v1/nodes/n1/status", node)
-        message = (await api.fails(500, "", "GET", f"{PODS}/p/log"))["message"]
-        assert '/containerLogs/default/p/c": dial tcp: lookup n1: no such host' in message
-        assert "x509: certificate signed by unknown authority" in message
-
-    monkeypatch.setattr("apiserver.rest.kubelet.resolves", resolves)
-    asyncio.run(with_node(tmp_path, test, authority="etcd-ca"))
 
 
 def test_a_client_may_ask_for_the_log_of_an_untrusted_kubelet(tmp_path: Path) -> None:
