@@ -45,7 +45,8 @@ def document() -> str:
 def _head() -> Iterator[str]:
     yield "# The API"
     yield ""
-    yield "`python -m apiserver.apidoc --write` generates this page from the API server's code."
+    yield "<!-- `python -m apiserver.apidoc --write` generates this page from the API server's code. -->"
+    yield ""
     yield f"The API level is {SOURCE_VERSION}."
     yield "Custom resources (`apiextensions.k8s.io/v1`) add groups while the server runs."
     yield ""
