@@ -21,6 +21,8 @@ MISSING = re.compile(
     "no such file|not found|(cannot|can't|could not|unable to) find|(does not|doesn't) exist|enoent"
     "|directory index of|notfound"
 )
+# A web server logs an error when a client asks for a file that does not exist.
+REQUESTED = re.compile(r"\(2: No such file or directory\), client: |\bAH00128: |favicon\.ico|robots\.txt")
 DENIED = re.compile("permission denied|eacces|accessdenied|not writable|not writeable")
 LOCKED = re.compile(r"\block(ed|file|ing)?\b|another (process|instance|server)")
 
@@ -44,7 +46,7 @@ def in_error(cluster: ClusterState, container: Container, line: str) -> str:
         ]
         return f"That file comes from {uses[0]}." if uses else ""
     if path and MISSING.search(text):
-        return _missing(cluster, container, path)
+        return _missing(cluster, container, path, is_requested=bool(REQUESTED.search(line)))
     return _shared(cluster, container) if LOCKED.search(text) else ""
 
 
@@ -86,11 +88,13 @@ def _names(cluster: ClusterState, container: Container, mount: Mount) -> list[st
     return [name for each in uses for name in references.files(cluster, container.pod, each)]
 
 
-def _missing(cluster: ClusterState, container: Container, path: str) -> str:
+def _missing(cluster: ClusterState, container: Container, path: str, *, is_requested: bool) -> str:
     mount = container.mount_at(path)
     if mount and (remark := _bypassed(cluster, container.pod, mount)):
         return f"The path is in {mount}. {remark}"
     elsewhere = next(_whereabouts(cluster, container, path), "")
+    if is_requested and not elsewhere:  # anyone can request any path
+        return ""
     if mount is None:
         where = f"No volume is mounted at {path}, and the image does not have it." * path.startswith("/")
         return f"{where} {elsewhere}".strip()

@@ -28,6 +28,7 @@ from hardway.why import containers, variables
 from hardway.why.chain import Explanation, Ref, count
 from hardway.why.live import dependencies, kubeletprobes, limits, ports, resolver
 from hardway.why.live.outcome import Outcome, step, title_of
+from hardway.why.pods import ENDS_IN_ERROR
 from hardway.why.services import PING, UNDECLARED
 from hardway.why.terminal import Reader
 from hardway.why.workloads import MAX_PODS, is_finished
@@ -225,8 +226,23 @@ def _check_program(cluster: _Cluster, explanation: Explanation) -> Explanation:
         notes = [each for each in explanation.notes if resolver.DOUBT not in each]
         explanation = replace(explanation, notes=notes)
     elif last is None:
+        explanation = explanation if outcome.failed else _without_solved(explanation, outcome.reached)
         explanation = limits.of_running(pods[0], cluster.log(pods[0]), cluster.metrics).added_to(explanation)
     return outcome.added_to(explanation)
+
+
+def _without_solved(explanation: Explanation, reached: Sequence[str]) -> Explanation:
+    """Turn a logged network error into a plain note if the connection works now. Clients rarely log that."""
+    solved = {
+        each: each.replace(ENDS_IN_ERROR, "has logged that a connection failed, which works now")
+        for each in explanation.failed
+        if dependencies.is_solved(each.partition(ENDS_IN_ERROR)[2], reached)
+    }
+    return replace(
+        explanation,
+        failed=[each for each in explanation.failed if each not in solved],
+        notes=[solved.get(each, each) for each in explanation.notes],
+    )
 
 
 def _without_guesses(explanation: Explanation) -> Explanation:

@@ -14,6 +14,7 @@ from hardway.why import (
     evictions,
     history,
     lifecycle,
+    logends,
     logs,
     nodes,
     permissions,
@@ -28,6 +29,7 @@ from hardway.why.clusterstate import ClusterState, author, said
 from kubeclient.resources import NODES
 
 WAIT_TIMEOUT = 30.0  # seconds allowed for a kubelet to report a status change
+ENDS_IN_ERROR = "has not logged a recovery from this error"
 START_TIMEOUT = 300.0  # seconds without an event after which a pod no longer counts as starting
 
 
@@ -68,7 +70,8 @@ def _active(cluster: ClusterState, obj: Object) -> Chain:
 def in_logs(cluster: ClusterState, obj: Object) -> Chain:
     """Return the cause if a ready pod's log shows a forbidden API request.
 
-    An error that the pod's spec explains is a failed check, and any other error is a note.
+    An error that the pod's spec explains, or from which the log shows no recovery, is a failed check. Any
+    other recent error is a note.
     """
     for container in (each for each in containers.in_pod(obj) if each.is_running):
         log = Log(container.name, False)
@@ -76,9 +79,16 @@ def in_logs(cluster: ClusterState, obj: Object) -> Chain:
         if cause := permissions.refused(cluster, obj, log, lines):
             return cause
         line, advice = logs.diagnose(cluster, container, lines)
-        if line and Ref.to(obj) == next(iter(cluster.pods)):  # other replicas would log the same
-            report = cluster.doubt if advice else cluster.note
-            report(f"Container {container.name} has logged: {shorten(line)}" + (advice and f" ({advice})"))
+        is_first = Ref.to(obj) == next(iter(cluster.pods))
+        if not is_first and cluster.failed:  # other replicas would log the same
+            continue
+        subject = f"Container {container.name}" + ("" if is_first else f" of pod {o.name(obj)}")
+        if advice:
+            cluster.doubt(f"{subject} has logged: {shorten(line)} ({advice})")
+        elif error := logends.last_error(lines):
+            cluster.doubt(f"{subject} {ENDS_IN_ERROR}: {shorten(error)}")
+        elif is_first and logends.is_error(line):
+            cluster.note(f"{subject} has logged an error, and has continued since: {shorten(line)}")
     return []
 
 

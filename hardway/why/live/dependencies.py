@@ -157,6 +157,15 @@ def of_pod(seen: Observation, pod: Pod, log: Log, extend: survey.Extend, *, is_b
     return _test_targets(seen, pod, targets, lines, extend, is_broken=is_broken)
 
 
+def is_solved(error: str, reached: Sequence[str]) -> bool:
+    """Return True if an error says that a lookup of one of these hosts, or a connection to it, has failed.
+
+    A timeout does not count, because a server that accepts connections may still hang.
+    """
+    is_disproved = NAME_ERROR.search(error) or re.search("(?i)refused|no route to host|unreachable", error)
+    return bool(is_disproved) and not set(reached).isdisjoint(re.findall(r"\w[\w.-]*\w|\w", error))
+
+
 def _after_exit(
     seen: Observation, pod: Pod, target: Target, lines: Sequence[str]
 ) -> tuple[Finding | None, str]:
@@ -251,7 +260,9 @@ def _test_targets(
         elif connection and connection.has_failed(seen) and _is_steady(seen, connection.target):
             finding, line = _failure(seen, pod, target, connection), _last(CONNECTION_ERROR, lines)
         else:
-            outcome.checked += [f"TCP to {target}"] * bool(connection and connection.outcome(seen) == OK)
+            if connection and connection.outcome(seen) == OK:
+                outcome.checked.append(f"TCP to {target}")
+                outcome.reached += [target.name, connection.target.address]
             continue
         # A program is often configured with its own address only to advertise it, and never connects to it.
         is_blocked = finding.text.startswith("NetworkPolicy") and not _is_own(seen.objects, pod, target)

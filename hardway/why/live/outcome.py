@@ -41,7 +41,11 @@ def step(obj: Object, finding: Finding, words: str = "", otherwise: Component | 
 
 @dataclass
 class Outcome:
-    """The result of a live check. Only the first cause is used. The other fields are as in Explanation."""
+    """The result of a live check. Only the first cause is used.
+
+    `reached` has the names and addresses of the hosts that the pod can connect to. The other fields are as in
+    Explanation.
+    """
 
     causes: Chain = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
@@ -49,6 +53,7 @@ class Outcome:
     unchecked: list[str] = field(default_factory=list)
     failed: list[str] = field(default_factory=list)
     missed: list[str] = field(default_factory=list)
+    reached: list[str] = field(default_factory=list)
 
     def doubt(self, problem: Finding | str) -> None:
         """Report a failed check that does not prove a fault. It becomes a note, and rules out `healthy`."""

@@ -16,6 +16,7 @@ from hardway.probes.connections import Connection
 from hardway.why import components as by
 from hardway.why import hosts
 from hardway.why.chain import Explanation, Log, Ref, Step
+from hardway.why.pods import ENDS_IN_ERROR
 from hardway.why.services import PING, UNDECLARED
 from tests.hardway.probes.objects import (
     CLIENT,
@@ -225,3 +226,25 @@ def test_a_failure_that_no_check_reports_rules_out_healthy(monkeypatch: pytest.M
     let_hosts_respond(monkeypatch, replace(WORLD, now=0), lambda each: TIMED_OUT if each.source.pod else OK)
     explanation = checked(SERVICE)
     assert explanation.state == "unknown" and "timed out" in explanation.failed[0]
+
+
+@pytest.mark.parametrize(
+    ("error", "state"),
+    [
+        ("dial tcp 10.32.0.20:80: connection refused", "healthy"),
+        ("dial tcp 10.32.0.20:80: i/o timeout", "unknown"),
+        ("dial tcp 192.0.2.1:80: connection refused", "unknown"),
+        ("ERROR 10.32.0.20:80 has returned nonsense", "unknown"),
+    ],
+)
+def test_a_connection_that_works_clears_only_the_error_that_it_disproves(
+    monkeypatch: pytest.MonkeyPatch, error: str, state: str
+) -> None:
+    client = changed(FAR, spec={"containers": [{"name": "c", "args": ["http://10.32.0.20"]}]})
+    pods = [client if each is FAR else each for each in WORLD.pods]
+    let_hosts_respond(monkeypatch, replace(WORLD, pods=pods), lambda _: OK)
+    doubt = f"Container c {ENDS_IN_ERROR}: {error}"
+    api = Mock(date=100, text=lambda path: error)
+    found = hosts.check(Mock(topology=TOPOLOGY), api, Explanation(POD, [], [doubt], failed=[doubt]), [])
+    assert "TCP to 10.32.0.20:80" in found.checked
+    assert (found.state, "works now" in found.notes[0]) == (state, state == "healthy")

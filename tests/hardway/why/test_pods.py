@@ -295,7 +295,7 @@ CASES = [
     Case("denied despite fsGroup",
          logging("/a: permission denied", **security(fsGroup=1), **mounted("/a", CLAIM)), "code 1",
          "Change its owner"),
-    Case("error of a ready pod", [app(READY, "error: odd")], "", "has logged: error: odd", "odd ("),
+    doubtful("error of a ready pod", [app(READY, "error: odd")], "this error: error: odd", "odd ("),
     doubtful("known error of a ready pod", [app(READY, "exec format error")], "(The program was built"),
 ]
 
