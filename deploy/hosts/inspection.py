@@ -1,8 +1,8 @@
 """Prints this host's actual network state as one line of JSON: `python3 inspection.py REQUEST`.
 
-The script reads routes, rules, settings and processes, and attempts the connections listed in the request. It
-does not change any settings. `hardway.probes` evaluates the result. The script needs only the standard
-library, so it starts quickly and can be sent to a machine over ssh.
+The script reads routes, rules, settings, processes and mounts, and attempts the connections listed in the
+request. It does not change any settings. `hardway.probes` evaluates the result. The script needs only the
+standard library, so it starts quickly and can be sent to a machine over ssh.
 
 REQUEST is JSON. `attempts` lists connections, DNS lookups and HTTP requests, each with the fields of
 `Attempt`. `pods` lists the addresses of pods to describe. `network` names a network namespace to enter first.
@@ -26,6 +26,7 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -45,6 +46,8 @@ SYSCTLS = (
     "net/ipv6/conf/all/forwarding",
     "net/bridge/bridge-nf-call-ip*tables",
 )
+# A line of mountinfo for a `VOLUME` of an image, under containerd or the embedded runtime.
+IMAGE_VOLUME = re.compile(r"(?m)^(?:\S+ ){3}\S*/containers/(\w+)/(?:volumes/\w+|volume-\d+) (\S+) ")
 # The outcomes of an attempt. Any other value is an error message.
 OK, REFUSED, TIMED_OUT, NO_SUCH_NAME = "ok", "refused", "timed out", "no such name"
 NOT_TRIED, QUERY_REFUSED = "not tried", "response code 5"
@@ -191,6 +194,28 @@ def _describe_pod(processes: list[Path]) -> dict[str, Any]:
         "udp_listeners": list(_listeners(processes[0], "udp").values()),
         "has_default_route": any(route[1] == "00000000" for route in routes),
     }
+
+
+def image_volumes(processes: Iterable[Path]) -> list[tuple[str, str, bool]]:
+    """Return the container ID and the path of each mounted `VOLUME` of an image, and whether it has files."""
+    found = {}
+    for process in processes:
+        for container, escaped in IMAGE_VOLUME.findall(_text(process / "mountinfo")):
+            path = re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), escaped)
+            if (container, path) not in found:
+                with contextlib.suppress(OSError), os.scandir(f"{process}/root{path}") as entries:
+                    found[container, path] = any(entries)
+    return [(*key, has_files) for key, has_files in found.items()]
+
+
+def _in_containers() -> Iterable[Path]:
+    """Return one process of each mount namespace other than the host's."""
+    found: dict[Path, Path] = {}
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            found.setdefault((process / "ns/mnt").readlink(), process)
+    found.pop((OWN / "ns/mnt").readlink(), None)
+    return found.values()
 
 
 # -- attempts ------------------------------------------------------------------------------------------------
@@ -448,6 +473,7 @@ def inspect(request: dict[str, Any]) -> dict[str, Any]:
         "cni_text": _text(cni_files[0]) if cni_files else "",
         "processes": processes,
         "pods": {each: _describe_pod(networks[each]) for each in request["pods"] if each in networks},
+        "image_volumes": image_volumes(_in_containers()),
         "replies": _attempt_all([Attempt(*each) for each in request["attempts"]], networks),
     }
 

@@ -27,6 +27,14 @@ class PodNetwork(NamedTuple):
     has_default_route: bool = True
 
 
+class ImageVolume(NamedTuple):
+    """A `VOLUME` of an image, which the runtime has mounted in a running container."""
+
+    container_id: str
+    path: str
+    has_files: bool
+
+
 @dataclass(frozen=True)
 class HostFacts:
     """The network configuration and processes observed on one host.
@@ -47,6 +55,7 @@ class HostFacts:
     processes: Sequence[Process] = ()
     pods: Mapping[str, PodNetwork] = field(default_factory=dict)
     replies: Mapping[Attempt, Reply] = field(default_factory=dict)
+    image_volumes: Sequence[ImageVolume] = ()
 
     def has_address(self, address: str) -> bool:
         return any(each.get("local") == address for link in self.links for each in link["addr_info"])

@@ -15,7 +15,7 @@ from deploy.hosts.inspection import RESPONSE_TIMEOUT, Attempt, Reply
 from deploy.plan.state import State
 from deploy.plan.units import ROUTER_NETNS
 from deploy.topology import ROUTER, Host, Topology
-from hardway.probes.facts import HostFacts, PodNetwork, Process
+from hardway.probes.facts import HostFacts, ImageVolume, PodNetwork, Process
 
 TIMEOUT = 20.0  # seconds, not counting the wait for an HTTP response
 AT_ONCE = 32
@@ -63,6 +63,7 @@ def parse(host: str, printed: dict[str, Any], attempts: Sequence[Attempt] = ()) 
     typed = {
         "processes": [Process(**each) for each in printed["processes"]],
         "pods": {address: PodNetwork(**each) for address, each in printed["pods"].items()},
+        "image_volumes": [ImageVolume(*each) for each in printed.get("image_volumes", ())],
         "replies": {
             attempt: Reply(*each) for attempt, each in zip(attempts, printed["replies"], strict=True)
         },

@@ -23,10 +23,10 @@ from hardway.probes.observation import MAPS, End, Observation
 from hardway.probes.responses import Response
 from hardway.probes.snapshot import Snapshot, snapshot
 from hardway.status.inspector import Inspector
+from hardway.why import claimuse, containers, variables
 from hardway.why import components as by
-from hardway.why import containers, variables
 from hardway.why.chain import Explanation, Ref, count
-from hardway.why.live import dependencies, kubeletprobes, limits, ports, resolver
+from hardway.why.live import dependencies, imagevolumes, kubeletprobes, limits, ports, resolver
 from hardway.why.live.outcome import Outcome, step, title_of
 from hardway.why.pods import ENDS_IN_ERROR
 from hardway.why.services import PING, UNDECLARED
@@ -171,9 +171,22 @@ def _check_hosts(cluster: _Cluster, explanation: Explanation, services: Sequence
         findings, seen = _survey_node(cluster.inspector, cluster.api, obj)
         checked = ["its daemons, routes and rules", "its connections"] if o.name(obj) in seen.facts else []
         return _conclude(Outcome(checked=checked).added_to(explanation), findings, seen)
+    if _is_kind(obj, "PersistentVolumeClaim"):
+        return _check_mounts(cluster, explanation)
     if services or _is_kind(obj, "Pod", "NetworkPolicy", *WORKLOADS):
         return _check_traffic(cluster, explanation, services)
     return explanation
+
+
+def _check_mounts(cluster: _Cluster, explanation: Explanation) -> Explanation:
+    """Check that the data of the pods that use a claim does not go into a `VOLUME` of their image."""
+    inspector, objects = cluster.inspector, cluster.seen.objects
+    pods = _pods(objects, explanation.obj, ())[:MAX_PODS]
+    if not pods:
+        return explanation
+    nodes = {pod["spec"]["nodeName"] for pod in pods}
+    seen = survey.observe(inspector.topology, inspector.state, objects, only=nodes, chooser=inspector.chooser)
+    return _conclude(imagevolumes.check(seen, pods).added_to(explanation), [], seen)
 
 
 def _check_requests(cluster: _Cluster, explanation: Explanation) -> tuple[Explanation, bool]:
@@ -365,6 +378,8 @@ def _check_traffic(cluster: _Cluster, explanation: Explanation, names: Sequence[
     if any(each.fatal for each in findings):
         outcome.notes, outcome.failed = [], []
     explanation = outcome.added_to(explanation)
+    if not _is_kind(obj, "NetworkPolicy"):
+        explanation = imagevolumes.check(seen, own).added_to(explanation)
     return _conclude(explanation if seen.missed else _without_guesses(explanation), findings, seen)
 
 
@@ -413,6 +428,8 @@ def _pods(objects: Snapshot, obj: Object, names: Sequence[Ref]) -> list[Pod]:
     ]
     if _is_kind(obj, "Pod"):
         return [pod for pod in running if o.name(pod) == o.name(obj)]
+    if _is_kind(obj, "PersistentVolumeClaim"):
+        return [pod for pod in running if o.name(obj) in claimuse.claim_names(dict(pod))]
     if _is_kind(obj, "NetworkPolicy"):
         return [pod for pod in running if any(selectors.isolates(obj, pod, direction) for direction in MAPS)]
     if _is_kind(obj, *WORKLOADS):
