@@ -8,7 +8,7 @@ are on a node under a public name: the preloaded ones, and those that bare hosts
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from ociimage.errors import BadImage
@@ -25,6 +25,7 @@ PROGRAMS = {
 }
 BUSYBOX_TAG = "1.35"  # the manual uses this tag, so it has a substitute whichever version Debian packages
 EVENT = "SubstituteImage"  # the reason of the event of each container that runs a substitute
+OTHER_KUBELET = "This node's kubelet pulls the real image only if imagePullPolicy is Always"
 FIELD = "substituteAnyTag"  # of the topology
 CONTAINERS = ("initContainers", "containers", "ephemeralContainers")
 STATUSES = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
@@ -64,12 +65,34 @@ def notice(reference: str, name: str) -> str:
     return f'Running a substitute for image "{reference}": it is Hardway\'s build of {described(name)}'
 
 
-def in_pods(pods: Iterable[Mapping[str, Any]]) -> dict[tuple[str, str], list[str]]:
+def unmarked(pod: Mapping[str, Any], versions: Mapping[str, str]) -> Iterator[tuple[str, str, str]]:
+    """Yield the ID, image and `identity` of each container that runs a substitute without a mark.
+
+    Only our kubelet marks a substitute in the pod's status. `versions` has their versions by digest.
+    """
+    spec = pod.get("spec") or {}
+    images = {each["name"]: each.get("image", "") for kind in CONTAINERS for each in spec.get(kind) or ()}
+    for status in _statuses(pod):
+        image, image_id = images.get(status.get("name"), ""), status.get("imageID") or ""
+        version = versions.get(image_id.rpartition("@")[2])
+        if version and own_name(image) and not described(image_id):
+            yield status.get("containerID", ""), image, identity(image, version)
+
+
+def _statuses(pod: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
+    return (each for kind in STATUSES for each in (pod.get("status") or {}).get(kind) or ())
+
+
+def in_pods(
+    pods: Iterable[Mapping[str, Any]], versions: Mapping[str, str]
+) -> dict[tuple[str, str], list[str]]:
     """Return the pods, as NAMESPACE/NAME, by the image that they name and the program that runs instead."""
     found: dict[tuple[str, str], dict[str, None]] = {}
     for pod in pods:
         name = f"{pod['metadata'].get('namespace')}/{pod['metadata'].get('name')}"
-        for status in (each for kind in STATUSES for each in (pod.get("status") or {}).get(kind) or ()):
+        for status in _statuses(pod):
             if program := described(status.get("imageID") or ""):
                 found.setdefault((status["image"], program), {})[name] = None
+        for _, image, substitute in unmarked(pod, versions):
+            found.setdefault((image, described(substitute)), {})[name] = None
     return {key: list(names) for key, names in sorted(found.items())}

@@ -178,7 +178,7 @@ async def _use_the_api(
         )
         if values.report_substitutes:
             reporting = tasks.forever(
-                "preloaded", partial(preloaded.report, client, recorder, Path(IMAGES)), 1.0
+                "preloaded", partial(preloaded.report_preloaded, client, recorder, Path(IMAGES)), 1.0
             )
             group.create_task(reporting, name="preloaded")
         conflicts = Conflicts(client, recorder)

@@ -14,6 +14,7 @@ from componentbase.tracing.objects import last_write
 from deploy.access.api import Unreachable
 from deploy.access.host import HOST_ERRORS
 from deploy.addons import leftout
+from deploy.gateway import preloaded
 from deploy.inventory import unshared
 from deploy.systemd import OUR_NAMES
 from hardway.cli import output, status
@@ -75,6 +76,7 @@ def diagnose(
             is_offline=not context.topology.network.is_open,
             api_server_log=lambda: _api_server_log(context),
             folder_to_share=partial(unshared.folder_to_share, context.topology, context.state),
+            substitute_versions=preloaded.versions_of(context.state),
         )
         obj, is_short = reader.find(words, namespace)
         logs: dict[str, list[str]] = {}

@@ -99,6 +99,7 @@ class Report:
     forwards: Sequence[Row] = ()
     registry: tuple[str, str] | None = None  # the local registry's name and state
     unused_images: Sequence[Row] = ()
+    substitute_versions: Mapping[str, str] = field(default_factory=dict)  # by the digest of the image
     problems: list[Finding] = field(default_factory=list)
 
     @property
@@ -162,7 +163,7 @@ class Report:
             yield Section(
                 "pods", ("NAMESPACE", "PODS", "COUNT", "STATE", "NAMES"), list(_pod_rows(self.pods))
             )
-        if found := substitutes.in_pods(self.pods or ()):
+        if found := substitutes.in_pods(self.pods or (), self.substitute_versions):
             rows = [(*key, str(len(names)), _first_names(names)) for key, names in found.items()]
             yield Section("substitutes", ("IMAGE", "SUBSTITUTE", "COUNT", "NAMES"), rows)
         if self.left_out:

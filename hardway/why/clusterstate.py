@@ -39,6 +39,7 @@ class Reach(NamedTuple):
     is_offline: bool = False  # the cluster has no egress
     has_machine: bool = False  # the caller can look at the files of the machine that runs the cluster
     substitutes: Mapping[str, str] = {}  # by repository, a pattern for the tags available offline
+    substitute_versions: Mapping[str, str] = {}  # by the digest of the image
 
 
 ONLY_OBJECTS = Reach()

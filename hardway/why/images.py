@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 import re
-from collections.abc import Iterable
+from collections.abc import Sequence
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
@@ -54,12 +54,16 @@ def unavailable(cluster: ClusterState, container: Container, waiting: Object) ->
     return Step(container.pod, title, by.IMAGES, words, advice, f"{container.field}.image")
 
 
-def note_substitutes(cluster: ClusterState, pods: Iterable[Object]) -> None:
+def note_substitutes(cluster: ClusterState, pods: Sequence[Object]) -> None:
     """Add a note for each image of these pods that is a substitute."""
-    for (image, program), names in substitutes.in_pods(pods).items():
+    marked = substitutes.in_pods(pods, {})
+    for (image, program), names in substitutes.in_pods(pods, cluster.reach.substitute_versions).items():
+        outlook = "A new container gets the real image once it can be pulled"
+        if (image, program) not in marked:
+            outlook = substitutes.OTHER_KUBELET
         cluster.note(
             f"The image {image} is a substitute in {listed(names, 3)}: it is Hardway's build of {program}. "
-            "A new container gets the real image once it can be pulled."
+            f"{outlook}."
         )
 
 

@@ -41,12 +41,17 @@ class Reader:
         is_offline: bool = False,
         api_server_log: Callable[[], list[tuple[float, str]]] = list,
         folder_to_share: Callable[[str, str], str] | None = None,
+        substitute_versions: Mapping[str, str] | None = None,
     ) -> None:
         self._api, self._api_server_log = api, api_server_log
         self._folder_to_share = folder_to_share
         tags = {repository: recipe.tags for repository, recipe in substitutes.RECIPES.items()}
         self._reach = Reach(
-            has_logs=True, has_machine=bool(folder_to_share), is_offline=is_offline, substitutes=tags
+            has_logs=True,
+            has_machine=bool(folder_to_share),
+            is_offline=is_offline,
+            substitutes=tags,
+            substitute_versions=substitute_versions or {},
         )
         self._is_log_late = False
         self._replies: dict[str, Reply] = {}

@@ -103,7 +103,9 @@ def test_only_containers_that_wait_are_told() -> None:
 def test_pods_of_another_kubelet_learn_that_they_run_a_substitute(admin: Path, tmp_path: Path) -> None:
     standard.build_basic(tmp_path)
     pause_id, pause_digest = (
-        each for each, version in preloaded.versions_in(tmp_path).items() if version == "3.9"
+        each
+        for each, version in preloaded.versions_in([standard.basic(tmp_path).path]).items()
+        if version == "3.9"
     )
     pods = {
         "real": (standard.PAUSE_IMAGE, f"registry.k8s.io/pause@sha256:{'0' * 64}"),
@@ -118,7 +120,7 @@ def test_pods_of_another_kubelet_learn_that_they_run_a_substitute(admin: Path, t
             await client.create(NAMESPACES, {"metadata": {"name": "other"}})
             await client.create(SERVICEACCOUNTS, {"metadata": {"name": "default"}}, "other")
             recorder = EventRecorder(client, "gateway")
-            running = [recorder.run(), preloaded.report(client, recorder, tmp_path)]
+            running = [recorder.run(), preloaded.report_preloaded(client, recorder, tmp_path)]
             started = [group.create_task(each) for each in running]
             for name, (image, image_id) in pods.items():
                 spec = {"containers": [{"name": "c", "image": image}]}

@@ -53,4 +53,25 @@ def test_the_status_of_a_pod_names_the_real_version() -> None:
         "c": {},
     }
     pods = [{"metadata": {"namespace": "n", "name": name}, "status": each} for name, each in statuses.items()]
-    assert substitutes.in_pods(pods) == {("nginx", "nginx 1.22.1"): ["n/a"]}
+    assert substitutes.in_pods(pods, {}) == {("nginx", "nginx 1.22.1"): ["n/a"]}
+
+
+@pytest.mark.parametrize(
+    ("image", "image_id", "is_substitute"),
+    [
+        ("busybox", "sha256:a", True),
+        ("busybox", "docker.io/library/busybox@sha256:a", True),
+        ("busybox", "docker.io/library/busybox@sha256:b", False),
+        ("hardway.internal/busybox:1", "sha256:a", False),
+    ],
+)
+def test_under_another_kubelet_the_digest_reveals_a_substitute(
+    image: str, image_id: str, is_substitute: bool
+) -> None:
+    pod = {
+        "metadata": {"namespace": "n", "name": "a"},
+        "spec": {"containers": [{"name": "c", "image": image}]},
+        "status": {"containerStatuses": [{"name": "c", "image": "another:tag", "imageID": image_id}]},
+    }
+    expected = {("busybox", "busybox 1.35.0"): ["n/a"]} if is_substitute else {}
+    assert substitutes.in_pods([pod], {"sha256:a": "1.35.0"}) == expected

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import base64
 from dataclasses import replace
-from typing import Any
+from typing import Any, cast
 
 import pytest
 
+from apimachinery.api import Pod
 from apimachinery.objects import Object
 from hardway.probes.names import see_why, unresolved
+from hardway.status.report import Report
 from hardway.why import components as by
-from hardway.why import referrals, variables
+from hardway.why import referrals, rules, variables
 from hardway.why.chain import Explanation, Step
 from hardway.why.live import dependencies
+from hardway.why.terminal import Reader
 from kubeclient import resources as r
 from tests.hardway.probes.objects import CLIENT, FAR
 from tests.hardway.why.applications import (
@@ -30,7 +33,7 @@ from tests.hardway.why.applications import (
     unschedulable,
     waiting,
 )
-from tests.hardway.why.cluster import ago, container, made, pod, reader
+from tests.hardway.why.cluster import FakeApi, ago, container, made, pod, reader
 from tests.hardway.why.network import WORLD, Network, with_container
 
 MAP, CLAIM = {"configMap": {"name": "web"}}, {"persistentVolumeClaim": {"claimName": "web"}}
@@ -199,3 +202,13 @@ def test_a_peer_without_an_address_is_referred_to() -> None:
     services: Any = [{**each, "spec": each["spec"] | {"selector": {}}} for each in WORLD.services]
     found = unresolved(replace(WORLD, pods=[peer], services=services), "cluster.local", CLIENT, "far.far")
     assert found and found.fix == see_why("pod", "default/far")
+
+
+def test_why_and_status_show_a_substitute_that_the_real_kubelet_runs() -> None:
+    running = app(READY | container(state=RUNNING, ready=True, imageID="sha256:a"), image="busybox")
+    api: Any = FakeApi([running])
+    versions = {"sha256:a": "1.35.0"}
+    notes = Reader(api, substitute_versions=versions).ask(lambda each: rules.explain(each, running)).notes
+    assert any("busybox 1.35.0" in each and "imagePullPolicy is Always" in each for each in notes)
+    report = Report("a", True, pods=[cast(Pod, running)], substitute_versions=versions)
+    assert "busybox 1.35.0" in report.text()
