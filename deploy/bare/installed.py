@@ -96,25 +96,31 @@ def _admin_of(file: Path) -> Kubeconfig:
     return kubeconfig.load(file, next(by_kubeadm, by_the_tutorial))
 
 
+def admin(state: State) -> Kubeconfig | None:
+    """Return the cluster's admin credentials, or None if no controller has a usable kubeconfig."""
+    for file in _admin_files(state, topology(state)):
+        try:
+            found = _admin_of(file)
+        except OSError:
+            continue
+        # A host's paths would refer to other files here.
+        is_embedded = not found.ca_file and not found.user_files
+        if is_embedded and found.ca_pem and found.cert_pem and found.key_pem:
+            return found
+    return None
+
+
 def export_kubeconfig(state: State) -> str:
     """Export the cluster's admin credentials to the machine, and return a warning for the user or "".
 
     If the kubeconfigs on the hosts are unusable, the previous export is kept.
     """
-    found = topology(state)
-    for file in _admin_files(state, found):
-        try:
-            admin = _admin_of(file)
-        except OSError:
-            continue
-        # A host's paths would refer to other files here.
-        is_embedded = not admin.ca_file and not admin.user_files
-        if is_embedded and admin.ca_pem and admin.cert_pem and admin.key_pem:
-            pki = state.kubeconfig.parent
-            pki.mkdir(mode=0o700, exist_ok=True)
-            from_outside = replace(admin, server=found.outside_server, server_name=SERVER_NAME)
-            exported.write(state.kubeconfig, exported.merged({}, state.name, from_outside))
-            exported.write(pki / INSIDE_KUBECONFIG, exported.merged({}, state.name, admin))
-            _, warning = export(pki, state.name)
-            return warning
-    return ""
+    if (found := admin(state)) is None:
+        return ""
+    pki = state.kubeconfig.parent
+    pki.mkdir(mode=0o700, exist_ok=True)
+    from_outside = replace(found, server=topology_of(state).outside_server, server_name=SERVER_NAME)
+    exported.write(state.kubeconfig, exported.merged({}, state.name, from_outside))
+    exported.write(pki / INSIDE_KUBECONFIG, exported.merged({}, state.name, found))
+    _, warning = export(pki, state.name)
+    return warning

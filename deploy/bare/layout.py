@@ -33,6 +33,7 @@ OWN = Path("/run/hardway/own")  # the folders that replace the machine's, at the
 KEYS = Path("/run/hardway/keys")
 TRUSTED, PROXY_DROP_IN = "trusted.pem", "proxy.conf"  # in KEYS
 PACKAGES = Path("/run/hardway/packages")
+STATE = Path("/run/hardway/state")  # on the `registry` host: a state folder that has only the hosts' files
 PID_FILE = Path("/run/hardway/systemd.pid")
 
 SHARED = "bare"  # in the state folder: files shared by all hosts. It exists only for bare hosts

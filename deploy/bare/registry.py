@@ -23,12 +23,11 @@ from clusterdns import wire
 from clusterdns.records import Record, Result, Status
 from componentbase import log, tasks, tlsutil
 from componentbase.http import server
-from deploy.bare import apt, downloads, images, layout, relays
+from deploy.bare import apt, downloads, images, layout, notices, realimages, relays
 from deploy.bare.openpgp import Signer
-from deploy.bare.realpulls import RealPulls
 from deploy.gateway import prepare, pulls, resolver, substitutes
 from deploy.images.errors import ImageError
-from deploy.plan.state import IMAGES
+from deploy.plan.state import IMAGES, State
 from deploy.plan.units import OUTSIDE_FD_VARIABLE
 
 EVERYONE = IPv4Network("0.0.0.0/0")  # only the hosts and their pods have a route here
@@ -68,10 +67,10 @@ async def _build(repository: str) -> Path:
 
 
 async def pull(
-    ours: substitutes.SubstituteRegistry, real: relays.RealRegistries, request: Request
+    ours: substitutes.SubstituteRegistry, real: relays.RealRegistries, state: State, request: Request
 ) -> ASGIApp:
     """Serve an image of ours, or else forward the pull to the upstream registry. Raises Refusal."""
-    has_real = await asyncio.to_thread(real.pulled.has, request)
+    has_real = await asyncio.to_thread(realimages.would_replace, state, request)
     try:
         return await ours.pull(request, may_substitute=not has_real)
     except pulls.Refusal as refusal:
@@ -88,11 +87,12 @@ async def pull(
 async def _respond(
     registry: substitutes.SubstituteRegistry,
     real: relays.RealRegistries,
+    state: State,
     packages: apt.Repositories,
     request: Request,
 ) -> ASGIApp:
     if request.url.hostname != layout.APT_NAME:
-        return await pull(registry, real, request)
+        return await pull(registry, real, state, request)
     found = await asyncio.to_thread(packages.find, request.scope["path"])
     if found is None:
         raise pulls.Refusal(404, "Not Found")
@@ -102,7 +102,8 @@ async def _respond(
 async def _serve(context: ssl.SSLContext, packages: apt.Repositories) -> None:
     address = layout.REGISTRY.address
     world = resolver.Resolver(Path("/etc/resolv.conf"), "", lambda: None) if "--egress" in sys.argv else None
-    real = await asyncio.to_thread(relays.RealRegistries, world, RealPulls(prepare.SUBSTITUTES / "real"))
+    real = await asyncio.to_thread(relays.RealRegistries, world)
+    state = State(layout.DEFAULT_NAME, layout.STATE)
     api = relays.serving_api(os.environ.get(OUTSIDE_FD_VARIABLE, ""))
     sources = substitutes.Sources(
         loaded=Path(IMAGES),
@@ -118,10 +119,13 @@ async def _serve(context: ssl.SSLContext, packages: apt.Repositories) -> None:
         datagrams.bind((address, 53))
         async with api, tasks.Background("builds") as background:
             registry = substitutes.SubstituteRegistry(sources, background)
-            app = pulls.application(EVERYONE, partial(_respond, registry, real, packages))
+            app = pulls.application(EVERYONE, partial(_respond, registry, real, state, packages))
             await tasks.until_one_returns(
                 resolver.serve(Names(world), datagrams, streams),
                 server.serve(app, host=address, port=443, ssl_context=context, shutdown_grace=0.5),
+                tasks.forever(
+                    "notices", partial(notices.report, state, Path(layout.DOWNLOADS)), notices.PERIOD
+                ),
             )
 
 

@@ -14,7 +14,6 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from componentbase import proxies, tlsutil
 from deploy.bare import layout
-from deploy.bare.realpulls import RealPulls
 from deploy.gateway import online, relay
 from deploy.gateway.localregistry import CONNECTION_HEADERS, PULL_TIMEOUT
 from deploy.gateway.plan import OWN_REPOSITORIES
@@ -32,8 +31,8 @@ class RealRegistries:
     those servers have other names.
     """
 
-    def __init__(self, names: Resolver | None, pulled: RealPulls) -> None:
-        self._names, self.pulled = names, pulled
+    def __init__(self, names: Resolver | None) -> None:
+        self._names = names
         self._trusted = tlsutil.client_context(None)
 
     async def reaches(self, name: str) -> bool:
@@ -65,8 +64,6 @@ class RealRegistries:
                 far = await stack.enter_async_context(client.stream(request.method, url, headers=asked))
             except httpx.HTTPError as error:
                 raise Refusal(503, f"{url.host}: {str(error) or type(error).__name__}") from error
-            if far.is_success or far.is_redirect:
-                await asyncio.to_thread(self.pulled.add, request)
             still_open = stack.pop_all()
 
         async def forward(scope: Scope, receive: Receive, send: Send) -> None:

@@ -27,6 +27,7 @@ from deploy.gateway.plan import proxy_environment
 from deploy.hosts import network
 from deploy.hosts import start as hosts
 from deploy.hosts.start import HostPlan
+from deploy.hosts.tree import Bind
 from deploy.plan.state import State
 from deploy.plan.units import OUTSIDE_FD_VARIABLE, Unit
 from deploy.system import cgroups, debs, kernel, packages
@@ -180,8 +181,17 @@ def _registry_plans(
     )
     files = {str(router.RESOLV_CONF): (f"nameserver {described.network.router.ip}\n".encode(), 0o644)}
     shows, needs = _shared_mounts(state), router.package_files()
+    shares = {str(layout.STATE / "hosts"): Bind(state.root / "hosts", writable=False)}
     return [
-        HostPlan(host=layout.REGISTRY, units=(unit,), files=files, sockets=sockets, shows=shows, needs=needs)
+        HostPlan(
+            host=layout.REGISTRY,
+            units=(unit,),
+            files=files,
+            sockets=sockets,
+            shows=shows,
+            shares=shares,
+            needs=needs,
+        )
     ]
 
 

@@ -406,7 +406,7 @@ def _with_machine_files(plan: HostPlan, topology: Topology, common: allowlist.Vi
     """Add the shares, and the other files of the machine that this host sees. Raises ValueError."""
     needs = {*plan.needs, *named.for_host(topology, plan.host), *(storage.SETTINGS if plan.initiator else ())}
     view = common.following(needs | companions.of(needs))
-    return replace(plan, shares=shares.for_host(topology, plan.host), view=view)
+    return replace(plan, shares={**plan.shares, **shares.for_host(topology, plan.host)}, view=view)
 
 
 def start_hosts(

@@ -19,6 +19,7 @@ from ociimage import platforms
 from ociimage.layout import CONFIG, LAYER, MANIFEST, NAME, REF_NAME, blob_path, descriptor, digest_of, encoded
 
 EPOCH = "1970-01-01T00:00:00Z"
+HISTORY = [{"created": EPOCH, "created_by": "hardway"}]  # the same in all releases
 
 
 @dataclass(frozen=True)
@@ -131,7 +132,7 @@ def config_document(image: Image, layer_digest: str) -> dict[str, Any]:
         "os": "linux",
         "config": settings,
         "rootfs": {"type": "layers", "diff_ids": [layer_digest]},
-        "history": [{"created": EPOCH, "created_by": "hardway"}],
+        "history": HISTORY,
     }
 
 

@@ -57,12 +57,22 @@ class Reader:
         bucket = self._buckets.get(name)
         if bucket is None:
             return iter(())
-        root, _ = BUCKET.unpack_from(bucket)
-        if root == 0:
-            return _ascending(_leaf_rows(bucket[BUCKET.size :], 0))
-        return _ascending(self._walk(root, 0))
+        return self._rows_of(bucket, 0)
 
-    def _walk(self, root: int, flags: int) -> Iterator[Row]:
+    def nested(self, *path: bytes) -> dict[bytes, bytes]:
+        """The entries of a nested bucket, including its own buckets. A missing bucket has none."""
+        entries = self._buckets
+        for name in path:
+            entries = dict(self._rows_of(entries[name], None)) if name in entries else {}
+        return entries
+
+    def _rows_of(self, bucket: bytes, flags: int | None) -> Iterator[Row]:
+        if len(bucket) < BUCKET.size:
+            raise Malformed("a bucket has no root")
+        root, _ = BUCKET.unpack_from(bucket)
+        return _ascending(self._walk(root, flags) if root else _leaf_rows(bucket[BUCKET.size :], flags))
+
+    def _walk(self, root: int, flags: int | None) -> Iterator[Row]:
         visited = bytearray(self.meta.pages)
         waiting = [root]
         while waiting:
@@ -109,7 +119,7 @@ def _children(node: bytes, count: int) -> list[int]:
     return [child for _, _, child in elements]
 
 
-def _leaf_rows(node: bytes, expected_flags: int) -> Iterator[Row]:
+def _leaf_rows(node: bytes, expected_flags: int | None) -> Iterator[Row]:
     if len(node) < HEADER.size:
         raise Malformed("a leaf has no header")
     _, kind, count, _ = HEADER.unpack_from(node)
@@ -125,7 +135,7 @@ def _leaf_rows(node: bytes, expected_flags: int) -> Iterator[Row]:
         value_end = value_start + value_length
         if element + distance != key_start or value_end > len(node):
             raise Malformed("a leaf has a damaged element")
-        if flags != expected_flags:
+        if expected_flags not in (None, flags):
             raise Malformed("its buckets are nested, and those of etcd are not")
         yield node[key_start:value_start], node[value_start:value_end]
         key_start = value_end

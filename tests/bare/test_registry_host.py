@@ -4,22 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from functools import partial
-from pathlib import Path
 
-import httpx
 import pytest
 from dnslib import RCODE, DNSRecord
 from starlette.requests import Request
 
-from componentbase import proxies
-from componentbase.tasks import Background
 from deploy.bare import layout, registry, relays
-from deploy.bare.realpulls import RealPulls
-from deploy.gateway import pulls, substitutes
 from deploy.hosts import network
 from deploy.topology import API_PORT
-from tests.deploy.archives import oci
 
 
 class World:
@@ -57,7 +49,7 @@ def test_only_names_of_the_world_are_passed_on(
 @pytest.mark.needs("root")
 @pytest.mark.usefixtures("machine")
 def test_a_pull_is_passed_on_only_to_a_real_registry_that_can_be_reached(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def may_have(
         name: str, repository: str = "library/python", real: relays.RealRegistries | None = None
@@ -70,12 +62,12 @@ def test_a_pull_is_passed_on_only_to_a_real_registry_that_can_be_reached(
         return asyncio.run((real or with_egress).may_have(Request(scope)))
 
     monkeypatch.setenv("no_proxy", "*")
-    with_egress, name = relays.RealRegistries(World(), RealPulls(tmp_path)), layout.REGISTRY_NAMES[0]
+    with_egress, name = relays.RealRegistries(World()), layout.REGISTRY_NAMES[0]
     assert not may_have(name)
     with socket.create_server(("127.0.0.1", 443)):
         assert may_have(name)
         assert not any([may_have("hardway.internal"), may_have(name, "hardway/overlay")])
-        assert not may_have(name, real=relays.RealRegistries(None, RealPulls(tmp_path)))
+        assert not may_have(name, real=relays.RealRegistries(None))
 
 
 @pytest.mark.needs("root", "ip", "nsenter")
@@ -97,47 +89,3 @@ def test_the_machine_reaches_the_first_node_that_has_an_api_server() -> None:
 
     network.run("/proc/self/ns/net", [f"address add {node.address} dev lo" for node in layout.NODES])
     assert asyncio.run(ask()).decode() == layout.NODES[1].address
-
-
-def test_a_substitute_never_replaces_the_real_image_that_a_host_has_pulled(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
-    async def build(_: str) -> Path:
-        return archive
-
-    async def head(host: str, path: str, upstream: int = 0, name: str = layout.REGISTRY_NAMES[0]) -> int:
-        """Ask a newly started registry. `upstream` is the status of Docker Hub, or 0 while it is offline."""
-
-        async def reaches(*_: str) -> bool:
-            return bool(upstream)
-
-        hub = httpx.MockTransport(lambda _: httpx.Response(upstream, stream=httpx.ByteStream(b"")))
-        monkeypatch.setattr(proxies, "ByEnvironment", lambda *_: hub)
-        real = await asyncio.to_thread(relays.RealRegistries, None, RealPulls(tmp_path / "real"))
-        monkeypatch.setattr(real, "reaches", reaches)
-        sources = substitutes.Sources(
-            loaded=tmp_path / "loaded",
-            build=build,
-            online=reaches,
-            failed=print,
-            any_tag=True,
-            public_names=True,
-        )
-        async with Background("test") as background:
-            ours = substitutes.SubstituteRegistry(sources, background)
-            app = pulls.application(registry.EVERYONE, partial(registry.pull, ours, real))
-            async with httpx.AsyncClient(transport=httpx.ASGITransport(app, client=(host, 1))) as client:
-                return (await client.head(f"https://{name}/v2/{path}")).status_code
-
-    async def scenario() -> None:
-        first, second, nginx = "10.240.0.20", "10.240.0.21", "library/nginx/manifests/latest"
-        assert await head(first, nginx, upstream=401) == 401
-        assert await head(first, nginx) == 200, "a refused pull has left no real image"
-        assert await head(first, nginx, upstream=200) == 200
-        assert [await head(first, nginx), await head(second, nginx)] == [503, 200]
-        assert await head(first, "library/nginx/manifests/stable") == 200
-        assert await head(first, "substitutes/nginx/manifests/latest", name="hardway.internal") == 200
-        assert await head(first, nginx, upstream=429) == 429
-
-    archive = oci(tmp_path / "substitute.tar")
-    asyncio.run(scenario())
