@@ -25,7 +25,7 @@ from ociimage.errors import BadImage
 
 def versions_in(archives: Iterable[Path]) -> dict[str, str]:
     """Map the digests of these archives' substitutes to versions (blocking). Raises BadImage or OSError."""
-    found = {}
+    found: dict[str, str] = {}
     for archive in archives:
         with files.opened(archive) as opened:
             for image in layout.read_images(opened):
@@ -40,7 +40,7 @@ def versions_of(state: State) -> dict[str, str]:
     These are the preloaded ones, and those that a host has built for pulls. Unreadable archives are skipped.
     """
     built = state.host("").glob(f"*/var-lib/{SUBSTITUTES.name}/*.tar")
-    found = {}
+    found: dict[str, str] = {}
     for archive in (standard.basic(state.images).path, *built):
         with contextlib.suppress(BadImage, OSError):
             found |= versions_in([archive])
