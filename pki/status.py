@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
+from apimachinery import columns
 from pki.ca import load_certificate, load_key
 from pki.certs import flaw, time_flaw
 from pki.errors import PKIError
@@ -65,12 +66,8 @@ def _until(expires: datetime.datetime | None, now: datetime.datetime) -> tuple[s
 
 def render(table: Sequence[Row], now: datetime.datetime) -> str:
     """The table as aligned text."""
-    lines = [("CERTIFICATE", "SUBJECT", "SIGNED BY", "EXPIRES", "LEFT", "STATE")]
-    lines += [
+    header = ("CERTIFICATE", "SUBJECT", "SIGNED BY", "EXPIRES", "LEFT", "STATE")
+    cells = [
         (row.file, row.subject, row.issuer, *_until(row.expires, now), row.problem or "ok") for row in table
     ]
-    widths = [max(len(line[column]) for line in lines) for column in range(len(lines[0]))]
-    return "\n".join(
-        "   ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip()
-        for line in lines
-    )
+    return columns.table(header, cells)

@@ -125,10 +125,3 @@ class Service:
                 yield f"   Main PID: {pid} ({Path(f'/proc/{pid}/comm').read_text().strip()})"
                 words = Path(f"/proc/{pid}/cmdline").read_text(errors="replace").rstrip("\0").split("\0")
                 yield f"             └─{pid} {' '.join(words)}"
-
-
-def table(rows: list[tuple[str, ...]]) -> Iterator[str]:
-    """Format rows as lines with aligned columns."""
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    for row in rows:
-        yield " ".join(text.ljust(width) for text, width in zip(row, widths, strict=True)).rstrip()

@@ -18,12 +18,13 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NoReturn
 
+from apimachinery import columns
 from deploy.access import code
 from deploy.access.control import Control, HostDown, Refused
 from deploy.plan.state import INIT_SOCKET
 from deploy.system import polling
 from deploy.system.importcheck import BrokenCode
-from deploy.systemd import DIRECTORY, WANTS, is_name, journalctl, services, show
+from deploy.systemd import DIRECTORY, WANTS, is_name, journalctl, services
 from deploy.systemd.show import Service
 
 STOP_TIMEOUT = 90.0
@@ -234,7 +235,7 @@ def _list(
     asked: argparse.Namespace, head: tuple[str, ...], rows: Sequence[tuple[str, ...]], what: str
 ) -> int:
     rows = rows if "service" in asked.type.split(",") else []
-    lines = list(show.table([head, *rows]))
+    lines = columns.table(head, rows, gap=1).split("\n")
     for line in lines[1:] if asked.no_legend else [*lines, "", f"{len(rows)} {what} listed."]:
         print(line)
     return 0

@@ -6,6 +6,7 @@ import argparse
 import contextlib
 from pathlib import Path
 
+from apimachinery.columns import table
 from controllers.addons.plan import MODES
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.addons import edit
@@ -16,7 +17,6 @@ from deploy.bringup.plan import Plan
 from deploy.hostkinds import addon_folders
 from hardway.cli import output
 from hardway.cli.context import Context
-from hardway.status.report import table
 
 HEADER = ("ADD-ON", "MODE", "OBJECTS", "STATE")
 

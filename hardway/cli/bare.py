@@ -11,6 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
+from apimachinery.columns import table
 from deploy.access import kubeconfig
 from deploy.access.goals import Reporter
 from deploy.bare import addons, cluster, installed, layout, loaded, up
@@ -25,7 +26,6 @@ from hardway.cli import hosts
 from hardway.cli.context import Context
 from hardway.cli.down import remove_state
 from hardway.drills.records import Records
-from hardway.status.report import table
 
 NAMES = [host.name for host in layout.HOSTS]
 

@@ -8,6 +8,7 @@ import os
 import sys
 from collections.abc import Callable
 
+from apimachinery.columns import table
 from componentbase import interrupts
 from hardway.application import options as application_options
 from hardway.chaos import commands as faults
@@ -19,7 +20,6 @@ from hardway.chaos.scenarios import schema
 from hardway.cli import commandline, output
 from hardway.cli.context import Context
 from hardway.simulation import options as simulation_options
-from hardway.status.report import table
 
 
 def options(parser: argparse.ArgumentParser) -> None:

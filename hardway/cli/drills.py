@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
+from apimachinery.columns import table
 from componentbase import interrupts
 from deploy import ROOT
 from deploy.system import rootless
@@ -20,7 +21,6 @@ from hardway.drills import catalogue, engine, needs
 from hardway.drills.executor import Executor
 from hardway.drills.records import NEW, REPAIRED, RESULTS, SHOWN, TRIED, Current, Records
 from hardway.drills.schema import LEVELS, Drill, DrillError
-from hardway.status.report import table
 
 WIDTH = 100
 WAIT_TIMEOUT = 15  # seconds

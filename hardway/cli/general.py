@@ -6,10 +6,10 @@ import argparse
 import os
 from pathlib import Path
 
+from apimachinery.columns import table
 from deploy.system import statedir
 from hardway.cli import output
 from hardway.status import listing
-from hardway.status.report import table
 from hardway.status.versions import versions
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Callable
 
+from apimachinery.columns import table
 from deploy.access.api import APIError, Unreachable
 from deploy.hostkinds import ImageReceivers, image_receivers
 from deploy.images import cleanup, folder, stored, usage
@@ -15,7 +16,6 @@ from deploy.inventory.unusedimages import Selection
 from hardway.cli import confirmation, output
 from hardway.cli.context import Context
 from hardway.status.images import megabytes
-from hardway.status.report import table
 
 
 def load_options(parser: argparse.ArgumentParser) -> None:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from apimachinery import objects as o
 from apimachinery.api import Node, Pod
+from apimachinery.columns import table
 from deploy.access.control import RESERVED
 from deploy.access.etcdmember import Member
 from deploy.access.readiness import lacks_only_network
@@ -214,13 +215,3 @@ def member_row(member: Member) -> Row:
 
 def _server_row(server: ApiServer) -> Row:
     return server.host.name, f"https://{server.host.address}:{API_PORT}", server.problem or "ready"
-
-
-def table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
-    """Format a header and rows as a text table with aligned columns."""
-    lines = [list(header), *([str(cell) for cell in row] for row in rows)]
-    widths = [max(len(line[column]) for line in lines) for column in range(len(header))]
-    return "\n".join(
-        "   ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip()
-        for line in lines
-    )

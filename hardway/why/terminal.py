@@ -10,12 +10,12 @@ from http import HTTPStatus
 from typing import TypeVar
 
 from apimachinery import objects as o
+from apimachinery.columns import table
 from apimachinery.meta import dns1123_label
 from apimachinery.objects import Object
 from apimachinery.userfiles.shapes import suggestion
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.images import substitutes
-from hardway.status.report import table
 from hardway.why import kinds, rules
 from hardway.why.chain import Explanation, Ref, Step, shorten
 from hardway.why.clusterstate import API_SERVER_LOG, UNSHARED, ClusterState, Reach, Reply, log_path

@@ -11,6 +11,7 @@ import yaml
 from google.protobuf.json_format import MessageToDict
 from google.protobuf.message import Message
 
+from apimachinery import columns
 from kubelet.cri.pb import api_pb2 as pb
 
 POD, NAMESPACE = "io.kubernetes.pod.name", "io.kubernetes.pod.namespace"
@@ -20,9 +21,7 @@ Row = Sequence[str]
 
 def table(head: str, rows: Iterable[Row]) -> str:
     """Rows below the comma-separated headers, in columns at least 20 wide."""
-    lines = [head.split(","), *rows]
-    widths = [max(20, 3 + max(map(len, column))) for column in zip(*lines, strict=True)]
-    return "\n".join("".join(map(str.ljust, line, widths)).rstrip() for line in lines)
+    return columns.table(head.split(","), rows, min_width=20)
 
 
 def document(value: Any, output_format: str) -> str:

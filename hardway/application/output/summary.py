@@ -5,6 +5,7 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Iterable, Sequence
 
+from apimachinery.columns import table
 from hardway.application import reasons
 from hardway.application.inputs.subject import Subject
 from hardway.application.output import places
@@ -13,7 +14,6 @@ from hardway.application.verdict.findings import Finding
 from hardway.application.verdict.verdict import FAILED, PASSED, Accepted, Verdict
 from hardway.chaos.checks.observed import Remark
 from hardway.chaos.checks.record import Run
-from hardway.status.report import table
 from hardway.why.chain import count
 from hardway.why.terminal import plain
 

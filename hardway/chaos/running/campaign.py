@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
+from apimachinery.columns import table
 from apimachinery.userfiles.outputs import Output
 from deploy.bringup import finding
 from hardway.chaos.checks.etcd.history import to_json
@@ -19,7 +20,6 @@ from hardway.chaos.reports import files, report
 from hardway.chaos.running.runner import describe_error
 from hardway.chaos.running.schedule import Say
 from hardway.chaos.scenarios.schema import Scenario
-from hardway.status.report import table
 
 SHOWN = 8
 COLUMNS = (

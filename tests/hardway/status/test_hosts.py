@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
+from apimachinery.columns import table
 from apimachinery.objects import Object
 from componentbase import wellknown
 from deploy.access.unitstatus import Phase
 from deploy.gateway.plan import REGISTRY_REPORT, REPORT
-from hardway.status.report import table
 from kubeclient.resources import NODES, PODS
 from tests.hardway.status.world import World
 from tests.hardway.why import cluster
