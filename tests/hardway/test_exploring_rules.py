@@ -90,7 +90,7 @@ def test_a_bad_scenario_is_named(text: str, said: str) -> None:
 
 def test_a_log_stays_text_in_junit() -> None:
     made = reports.junit("<a>.yaml", "it died\n\x1b[31m]]> & <b>", str)
-    assert ElementTree.fromstring(made).findtext(".//error") == "it died\n?[31m]]> & <b>"
+    assert ElementTree.fromstring(made).findtext(".//error") == "it died\n\ufffd[31m]]> & <b>"
 
 
 WRITE, DOWN, GIVEN = plan.AtWrite("lose", 1, "create", "pods", 1), plan.AtStep("down", 1), plan.Given(1, ())

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import itertools
-import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING
-from xml.etree import ElementTree
+
+from hardway.junit import Case, document
 
 if TYPE_CHECKING:
     from hardway.testing.exploring.plan import Trial
@@ -14,7 +14,6 @@ if TYPE_CHECKING:
     from hardway.testing.exploring.search import Exploration
 
 FIRST_LINES, LAST_LINES = 40, 10
-NOT_XML = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 Repeat = Callable[["Trial | None"], str]
 """A function that returns the command line to repeat a trial, or the fault-free run for None."""
 
@@ -98,36 +97,18 @@ def _variables(found: Exploration) -> list[str]:
 
 def junit(suite_name: str, found: Exploration | str, repeat: Repeat) -> bytes:
     """Return JUnit XML with a test case per run. If the exploration failed, `found` is the error message."""
-    root = ElementTree.Element("testsuites")
-    suite = ElementTree.SubElement(root, "testsuite", name=_clean(suite_name))
-
-    def case(title: str, seconds: float, result: str = "", message: str = "", details: str = "") -> None:
-        made = ElementTree.SubElement(suite, "testcase", classname=_clean(suite_name), name=_clean(title))
-        made.set("time", f"{seconds:.3f}")
-        if result:
-            ElementTree.SubElement(made, result, message=_clean(message)).text = _clean(details)
-
     if isinstance(found, str) or found.problem:
         output = found if isinstance(found, str) else text(found, repeat)
-        case("no fault", 0.0, "error", output.partition("\n")[0], output)
+        cases = [Case("no fault", "error", output.partition("\n")[0], output, {"time": "0.000"})]
     else:
-        for each in (found.first, *found.trials):
-            if each.findings:
-                case(name(each), each.seconds, "failure", str(each.findings[0]), failure(each, repeat))
-            else:
-                skipped = "skipped" if each.trial and not each.reached else ""
-                case(name(each), each.seconds, skipped, "the fault was not reached")
-    for count, tag in {
-        "tests": "testcase",
-        "failures": "failure",
-        "errors": "error",
-        "skipped": "skipped",
-    }.items():
-        suite.set(count, str(len(suite.findall(f".//{tag}"))))
-    ElementTree.indent(root)
-    return bytes(ElementTree.tostring(root, encoding="utf-8", xml_declaration=True))
+        cases = [_case(each, repeat) for each in (found.first, *found.trials)]
+    return document([(suite_name, cases)]).encode()
 
 
-def _clean(text: str) -> str:
-    """Replace the characters that XML does not allow, such as terminal escape codes, with "?"."""
-    return NOT_XML.sub("?", text)
+def _case(outcome: Outcome, repeat: Repeat) -> Case:
+    duration = {"time": f"{outcome.seconds:.3f}"}
+    if outcome.findings:
+        return Case(name(outcome), "failure", str(outcome.findings[0]), failure(outcome, repeat), duration)
+    if outcome.trial and not outcome.reached:
+        return Case(name(outcome), "skipped", "the fault was not reached", attributes=duration)
+    return Case(name(outcome), attributes=duration)
