@@ -7,7 +7,6 @@ labs starts as with `hardway lab hosts`, because `up` would overwrite the files 
 from __future__ import annotations
 
 import sys
-import time
 from pathlib import Path
 
 from deploy.access.goals import Reporter
@@ -16,31 +15,28 @@ from deploy.bringup.plan import Plan
 from deploy.bringup.start import Start
 from deploy.hosts.edits import Edits
 from deploy.plan.state import Busy
+from deploy.system import polling
 from hardway.chaos.cluster import Cluster
 
 LOCK_TIMEOUT = 60.0
 
 
+def _start(cluster: Cluster, names: list[str]) -> None:
+    plan, report = Plan(cluster.topology, cluster.state), Reporter()
+    with cluster.state.lock():
+        down = [host for host in map(cluster.topology.host, names) if not plan.control(host).is_up()]
+        if any(Edits(cluster.state.host(host.name)).is_lab_host() for host in down):
+            BareStart(Plan(cluster.topology, cluster.state, steps=()), report).fork(down)
+        elif down:
+            plan.make_certificates(report)
+            Start(plan, report).run(down)
+
+
 def main(argv: list[str]) -> int:
     """Start the named hosts that are down."""
     cluster = Cluster.load(Path(argv[0]), Path(argv[1]))
-    plan, report = Plan(cluster.topology, cluster.state), Reporter()
-    deadline = time.monotonic() + LOCK_TIMEOUT
-    while True:
-        try:
-            with cluster.state.lock():
-                wanted = [cluster.topology.host(name) for name in argv[2:]]
-                down = [host for host in wanted if not plan.control(host).is_up()]
-                if any(Edits(cluster.state.host(host.name)).is_lab_host() for host in down):
-                    BareStart(Plan(cluster.topology, cluster.state, steps=()), report).fork(down)
-                elif down:
-                    plan.make_certificates(report)
-                    Start(plan, report).run(down)
-                return 0
-        except Busy:
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.1)
+    polling.retry(lambda: _start(cluster, argv[2:]), Busy, LOCK_TIMEOUT, 0.1)
+    return 0
 
 
 if __name__ == "__main__":

@@ -18,6 +18,7 @@ from collections.abc import Callable
 
 from apimachinery import errors
 from apimachinery import objects as o
+from deploy.system import polling
 from hardway.chaos import active
 from hardway.chaos.checks.observed import Remark
 from hardway.chaos.cluster import Cluster
@@ -139,7 +140,6 @@ def end_runs(cluster: Cluster) -> None:
                 os.kill(run.owner, signal.SIGTERM)
                 os.kill(run.owner, signal.SIGCONT)  # in case it was suspended with Ctrl-Z
     active.sweep(cluster, everything=True)  # the cleanup needs a working API server
-    give_up_at = time.monotonic() + API_TIMEOUT + REMOVE_TIMEOUT
-    while time.monotonic() < give_up_at and not all(run.is_abandoned for run in runfiles.unfinished(cluster)):
-        time.sleep(POLL)
+    timeout = API_TIMEOUT + REMOVE_TIMEOUT
+    polling.wait(lambda: all(run.is_abandoned for run in runfiles.unfinished(cluster)), timeout, POLL)
     after_killed_runs(cluster)
