@@ -10,6 +10,7 @@ import http.client
 import json
 import socket
 import ssl
+import time
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
@@ -76,6 +77,24 @@ class Connection:
             raise
         date = email.utils.parsedate_tz(response.getheader("Date", ""))
         return Response(response.status, text, email.utils.mktime_tz(date) if date else None)
+
+    def wait_until_ready(self, timeout: float, interval: float, check: Callable[[], None]) -> str:
+        """Poll an API server that is starting until it is ready, and return the list of its checks.
+
+        `check` is called before each attempt, so that it can raise an error if the server has exited. Raises
+        TimeoutError with the last response or error.
+        """
+        deadline, last = time.monotonic() + timeout, "no response"
+        while time.monotonic() < deadline:
+            check()
+            try:
+                status, last, _ = self.request("GET", "/readyz?verbose")
+                if status == http.client.OK:
+                    return last
+            except FAILURES as error:
+                last = str(error)
+            time.sleep(interval)
+        raise TimeoutError(f"the API server is not ready after {timeout:g} s: {last}")
 
     def close(self) -> None:
         self._https.close()

@@ -8,11 +8,9 @@ does not need root.
 from __future__ import annotations
 
 import contextlib
-import http.client
 import os
 import shlex
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -22,11 +20,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 from componentbase import linux, tlsutil
+from componentbase.ports import Reservation
 from deploy import ROOT
-from deploy.system import polling
 from etcdlite import defaults
 from etcdlite.tools.commands import warn_of_copied_database
 from etcdlite.tools.restore import Restore, restore
+from kubeclient.blocking import Connection
 from pki import layout
 
 LOOPBACK = "127.0.0.1"
@@ -49,8 +48,8 @@ def serve(snapshot: Path, encryption: Path | None, *, skip_hash_check: bool) -> 
         revision = _restore_copy(snapshot, folder / "etcd", skip_hash_check)
         if skip_hash_check:
             warn_of_copied_database(snapshot)
-        etcd_url = f"https://{LOOPBACK}:{stack.enter_context(_reserved_port())}"
-        port = stack.enter_context(_reserved_port())
+        etcd_port, port = (stack.enter_context(contextlib.closing(Reservation())).port for _ in range(2))
+        etcd_url = f"https://{LOOPBACK}:{etcd_port}"
         pki = make_pki(folder, port)
         flags = serving_flags(pki, port) | _storage_flags(etcd_url, encryption)
         daemons = [
@@ -75,15 +74,6 @@ def _restore_copy(snapshot: Path, data_dir: Path, skip_hash_check: bool) -> int:
         skip_hash_check=skip_hash_check,
     )
     return restore(wanted).revision
-
-
-@contextlib.contextmanager
-def _reserved_port() -> Iterator[int]:
-    """Reserve a free loopback port while the block runs. Only an explicit bind can take the port."""
-    with socket.socket() as holder:
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind((LOOPBACK, 0))
-        yield holder.getsockname()[1]
 
 
 def make_pki(folder: Path, port: int) -> layout.Inventory:
@@ -174,23 +164,16 @@ def _check_alive(daemons: Sequence[Daemon]) -> None:
 
 def _wait_until_ready(daemons: Sequence[Daemon], port: int, pki: layout.Inventory) -> None:
     context = tlsutil.client_context(pki.path("ca.pem"), pki.path("admin.pem"), pki.path("admin-key.pem"))
-    for _ in polling.attempts(START_SECONDS, POLL_INTERVAL):
-        _check_alive(daemons)
-        connection = http.client.HTTPSConnection(LOOPBACK, port, timeout=10, context=context)
-        with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(connection):
-            connection.request("GET", "/readyz?verbose")
-            response = connection.getresponse()
-            if response.status == 200:
-                _report_unreadable(response.read().decode())
-                _report_other_prefix(connection)
-                return
-    raise TimeoutError(f"the API server is not ready after {START_SECONDS:g} s")
+    connection = Connection(LOOPBACK, port, context, timeout=10, user_agent="hardway")
+    with contextlib.closing(connection):
+        checks = connection.wait_until_ready(START_SECONDS, POLL_INTERVAL, lambda: _check_alive(daemons))
+        _report_unreadable(checks)
+        _report_other_prefix(connection)
 
 
-def _report_other_prefix(connection: http.client.HTTPSConnection) -> None:
+def _report_other_prefix(connection: Connection) -> None:
     """Warn if the `default` namespace is missing, as in an empty snapshot or one with a different prefix."""
-    connection.request("GET", "/api/v1/namespaces/default")
-    if connection.getresponse().status == 404:
+    if connection.request("GET", "/api/v1/namespaces/default").status == 404:
         print(
             "Warning: the snapshot has no cluster data under /registry, so kubectl will show nothing."
             " Another --etcd-prefix, such as OpenShift's /kubernetes.io, is not supported."

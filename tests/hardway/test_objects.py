@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
+from componentbase.ports import Reservation
 from hardway.testing import ApiError, Died, Namespace, eventually, start, waiting
 from hardway.testing.controlplane.files import RunDirectory
-from hardway.testing.controlplane.ports import Reservation
 from tests.hardway.crd import CRD
 
 MAP = {"apiVersion": "v1", "kind": "ConfigMap"}

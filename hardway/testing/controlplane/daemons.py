@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import json
-import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from componentbase.ports import Reservation
 from hardway.testing.controlplane import daemon
 from hardway.testing.controlplane.files import API, ETCD_HOST, NODES, RunDirectory
-from hardway.testing.controlplane.ports import Reservation
 from hardway.testing.waiting import death
 
 START_SECONDS = 120.0
@@ -128,13 +127,14 @@ class ControlPlane:
         self._reserved.append(Reservation())
         return self._reserved[-1].port
 
-    def _died(self) -> str:
-        """Describe each daemon that has exited, with its last log message. Return "" if all are running."""
-        return "; ".join(
+    def _check_alive(self) -> None:
+        """Raise NotStarted if a daemon has exited, with the last log message of each that has."""
+        if died := "; ".join(
             f"{package} exited with status {each.status}: {_last_error(each.log)}"
             for package, each in self.daemons.items()
             if each.exited()
-        )
+        ):
+            raise NotStarted(died)
 
     def _start_others(self) -> None:
         wanted = {"controllers": self._controllers_flags()}
@@ -177,28 +177,16 @@ class ControlPlane:
         self.daemons[package] = daemon.Daemon(package, arguments, self.folder)
 
     def _wait_ready(self) -> None:
-        import http.client
-
         from componentbase import tlsutil
+        from kubeclient.blocking import Connection
 
         trust = tlsutil.client_context(self.pki / "ca.pem")
-        connection = http.client.HTTPSConnection("127.0.0.1", self.port, timeout=5, context=trust)
-        deadline, last = time.monotonic() + START_SECONDS, "no response"
+        connection = Connection("127.0.0.1", self.port, trust, timeout=5, user_agent="hardway-testing")
         with contextlib.closing(connection):
-            while time.monotonic() < deadline:
-                if died := self._died():
-                    raise NotStarted(died)
-                try:
-                    connection.request("GET", "/readyz")
-                    response = connection.getresponse()
-                    last = response.read().decode(errors="replace")
-                    if response.status == 200:
-                        return
-                except (OSError, http.client.HTTPException) as error:
-                    last = str(error)
-                    connection.close()  # the next request reconnects
-                time.sleep(POLL_INTERVAL)
-        raise NotStarted(f"the API server is not ready after {START_SECONDS:g} s: {last}")
+            try:
+                connection.wait_until_ready(START_SECONDS, POLL_INTERVAL, self._check_alive)
+            except TimeoutError as error:
+                raise NotStarted(str(error)) from None
 
     def _etcd_flags(self, port: int, peer: int) -> dict[str, str]:
         own = self.pki / ETCD_HOST

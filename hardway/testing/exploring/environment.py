@@ -7,10 +7,10 @@ import time
 from collections.abc import Mapping
 
 from apimachinery.objects import Object
+from componentbase.ports import Reservation
 from hardway.testing import waiting
 from hardway.testing.audit import AuditLog, path_of
 from hardway.testing.controlplane.files import RunDirectory
-from hardway.testing.controlplane.ports import Reservation
 from hardway.testing.exploring import state
 from hardway.testing.exploring.idle import IdleClock
 from hardway.testing.exploring.plan import is_kept

@@ -12,10 +12,10 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from apimachinery.objects import Object
+from componentbase.ports import Reservation
 from hardway.testing import manifests, waiting
 from hardway.testing.basenamespace import BaseNamespace
 from hardway.testing.controlplane.files import EXISTING
-from hardway.testing.controlplane.ports import Reservation
 
 KINDS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 
