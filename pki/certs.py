@@ -82,6 +82,16 @@ def chain_flaw(certificate: x509.Certificate, issuer: x509.Certificate) -> str |
     return None
 
 
+def signing_flaw(certificate: x509.Certificate) -> str | None:
+    """The reason why a certificate's extensions do not let it act as a CA, or None."""
+    extensions = [extension.value for extension in certificate.extensions]
+    if not any(isinstance(each, x509.BasicConstraints) and each.ca for each in extensions):
+        return "cannot sign certificates: it lacks CA:TRUE"
+    if any(isinstance(each, x509.KeyUsage) and not each.key_cert_sign for each in extensions):
+        return "cannot sign certificates: it lacks keyCertSign"
+    return None
+
+
 def flaw(
     certificate: x509.Certificate,
     key: ec.EllipticCurvePublicKey,

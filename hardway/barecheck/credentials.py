@@ -75,11 +75,8 @@ def _authority(facts: Facts) -> None:
     key, file = facts.made("ca.key"), facts.made("ca.crt")
     certificate = _valid(facts, file, file.text)
     _belongs(key, key.text, certificate, "ca.crt")
-    constraints = [
-        each.value for each in certificate.extensions if isinstance(each.value, x509.BasicConstraints)
-    ]
-    if certificate.version is x509.Version.v3 and not any(each.ca for each in constraints):
-        raise file.wrong("cannot sign certificates: it lacks the basic constraint CA:TRUE")
+    if certificate.version is x509.Version.v3 and (problem := certs.signing_flaw(certificate)):
+        raise file.wrong(problem)
 
 
 def _valid(facts: Facts, file: File, pem: str) -> x509.Certificate:

@@ -162,12 +162,7 @@ def _certificate_problem(inventory: Inventory, name: str, file: Path) -> str | N
 def _authority_problem(inventory: Inventory, stem: str, certificate: x509.Certificate) -> str | None:
     if certificate.public_key() != load_key(inventory.path(f"{stem}-key.pem")).public_key():
         return f"does not belong to {stem}-key.pem"
-    extensions = [extension.value for extension in certificate.extensions]
-    if not any(isinstance(each, x509.BasicConstraints) and each.ca for each in extensions):
-        return "cannot sign certificates: it lacks CA:TRUE"
-    if any(isinstance(each, x509.KeyUsage) and not each.key_cert_sign for each in extensions):
-        return "cannot sign certificates: it lacks keyCertSign"
-    return certs.time_flaw(certificate, utc_now())
+    return certs.signing_flaw(certificate) or certs.time_flaw(certificate, utc_now())
 
 
 def _leaf_problem(inventory: Inventory, stem: str, certificate: x509.Certificate) -> str | None:
