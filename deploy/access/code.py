@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from deploy.access.control import Control, Refused
+from deploy.access.control import Control
 from deploy.system import importcheck
 
 
@@ -24,35 +24,20 @@ class HostCode:
     changed: Mapping[str, Sequence[str]]  # by running unit: the files that have changed since it started
 
 
-def ask(control: Control) -> HostCode | None:
-    """Ask a host which source files have changed.
-
-    Returns None if the host was started by a version that cannot report this. Raises HostDown.
-    """
-    try:
-        response = control.call("code")
-    except Refused:
-        return None
+def ask(control: Control) -> HostCode:
+    """Ask a host which source files have changed. Raises HostDown, or Refused if it is shutting down."""
+    response = control.call("code")
     return HostCode(Path(response["root"]), response["edited"], response["packages"], response["changed"])
 
 
 def check_before_restart(control: Control, unit: str) -> None:
     """Check that a unit's edited code can be imported before the unit is restarted.
 
-    Raises BrokenCode or HostDown.
+    Raises BrokenCode, HostDown or Refused.
     """
     code = ask(control)
-    if code is None or unit not in code.packages:
+    if unit not in code.packages:
         return
     changed = sorted({*code.edited, *code.changed.get(unit, ())})
     if changed:
         importcheck.check(code.packages[unit], changed, code.root)
-
-
-def start_from_disk(control: Control, unit: str, *, fresh: bool = False) -> None:
-    """Start a unit with the code that is now on disk. Raises HostDown or Refused.
-
-    A host started by an older version does not detect edits, so it is instructed to start a new interpreter
-    instead of forking.
-    """
-    control.call("start", unit=unit, fresh=fresh or ask(control) is None)

@@ -136,25 +136,15 @@ class Control:
         with self._send(ASKS_FOR_A_SOCKET) as connection:
             descriptors = socket.recv_fds(connection, LIMIT, 1, socket.MSG_CMSG_CLOEXEC)[1]
         if not descriptors:
-            raise PermissionError(
-                f"host {self.host} was started by an older version of Hardway; run the command with sudo"
-            )
+            raise HostDown(f"the supervisor of host {self.host} did not send a socket")
         return socket.socket(fileno=descriptors[0])
 
     def inspect(self, argument: str, timeout: float) -> str:
-        """Run `deploy.hosts.inspection` on the host; return its output.
-
-        Raises HostDown, Refused or OSError.
-        """
+        """Run `deploy.hosts.inspection` on the host; return its output. Raises HostDown or OSError."""
         with self._send(_request("inspect", {"argument": argument})) as connection:
             connection.settimeout(timeout)
             with connection.makefile(errors="replace") as stream:
-                output = stream.read()
-        if output.startswith('{"error"'):
-            raise Refused(
-                "an older Hardway started this host; restart it with `hardway down` and `hardway up`"
-            )
-        return output
+                return stream.read()
 
     def stop(self, unit: str, number: int = signal.SIGTERM) -> None:
         """Stop a unit and wait until it has exited. Raises HostDown or Refused."""

@@ -64,7 +64,10 @@ class UnitStatus:
 
 
 def from_supervisor(name: str, entry: Mapping[str, Any]) -> UnitStatus:
-    """Convert an entry of a supervisor's `status` response. Earlier versions do not send all fields."""
+    """Convert an entry of a supervisor's `status` response.
+
+    `down` also reads the response of hosts that an earlier release started, which lacks some fields.
+    """
     return UnitStatus(
         name,
         Phase(entry["state"]),

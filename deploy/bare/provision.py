@@ -77,8 +77,7 @@ def install(name: str) -> None:
     if not strictpath.exists(layout.OWN / "installed"):
         _first_boot(name)
         (layout.OWN / "installed").touch()
-    if (layout.KEYS / layout.TRUSTED).exists():  # missing when a host started by an earlier release reboots
-        _prepare_egress()
+    _prepare_egress()
     for path in ("/var/log/journal", "/lib/modules"):
         Path(path).mkdir(exist_ok=True)
     for folder in map(Path, REPLACED):

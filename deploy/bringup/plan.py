@@ -31,7 +31,7 @@ from deploy.plan import configs, losses, steps
 from deploy.plan.state import State
 from deploy.plan.steps import STEPS, Step
 from deploy.plan.units import METRICS_PORT, Unit, unit_names, units_for
-from deploy.system import cgroups, namespaces
+from deploy.system import cgroups
 from deploy.topology import Host, Topology
 from pki import layout
 from pki.layout import Inventory
@@ -79,11 +79,7 @@ class Plan:
 
     def _cgroup_root(self, host: Host) -> str:
         """Return the host's cgroup path as its kubelet sees it, which is `/` only in a cgroup namespace."""
-        try:
-            has_namespace = namespaces.has_own_cgroups(self.control(host).pid())
-        except HostDown:
-            has_namespace = bool(cgroups.find().roots)
-        return "/" if has_namespace else self.state.host_cgroup(host.name)
+        return "/" if cgroups.find().roots else self.state.host_cgroup(host.name)
 
     def files(self, host: Host, machine: configs.Machine) -> Files:
         """Return the files that a host should have. Its certificates must already exist."""

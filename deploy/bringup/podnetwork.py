@@ -7,22 +7,10 @@ All pods then get new interfaces.
 from __future__ import annotations
 
 import json
-from collections.abc import Container
 from pathlib import Path
 
 from deploy.plan import configs
 from deploy.topology import Network
-
-
-def mismatch(network: Network, units: Container[str]) -> str | None:
-    """Return an error message if a running host's units show a different pod network, or else None."""
-    present = "overlay" if "overlay" in units else "routes"
-    if "kubeproxy" not in units or present == network.pod_network:
-        return None
-    return (
-        f"network.podNetwork: the cluster is running with {present}, but the topology specifies "
-        f"{network.pod_network}; run `hardway down` and `hardway up` to switch (the cluster's state is kept)"
-    )
 
 
 def drop_outdated(host: Path, network: Network) -> None:

@@ -17,7 +17,7 @@ from deploy.access.goals import Goal, Missed, Reporter, pursue
 from deploy.access.readiness import refused
 from deploy.addons import leftout
 from deploy.addons.folders import Folders
-from deploy.bringup import apiclients, applied, imagegoals, podnetwork, pressure, removal, renewal, updates
+from deploy.bringup import apiclients, applied, imagegoals, pressure, removal, renewal, updates
 from deploy.bringup.crashloop import Watch
 from deploy.bringup.down import finish_shutdowns
 from deploy.bringup.drainrules import DEFAULTS, DrainOptions
@@ -28,7 +28,6 @@ from deploy.bringup.progress import Progress
 from deploy.bringup.start import Start, UpError
 from deploy.gateway import router
 from deploy.hosts import started
-from deploy.hosts.edits import Edits
 from deploy.images import origins
 from deploy.inventory import keys, replacement
 from deploy.plan.units import static_units
@@ -151,37 +150,15 @@ class BringUp:
         topology, state = self.plan.topology, self.plan.state
         if unapplied := started.unapplied(state, topology, up):
             raise UpError("\n         ".join(unapplied))
-        if unknown := [host for host in up if not started.is_known(state, host)]:
-            self.report.step(
-                f"warning: an older version of Hardway started {', '.join(host.name for host in unknown)}, "
-                "so `up` cannot detect topology changes; run `hardway down` and `hardway up` to apply them"
-            )
-        for host in unknown:  # two harmful changes can still be detected from their units
-            has = self.plan.control(host).units()
-            if has and host.role == "controller" and ("kubelet" in has) is not topology.has_static_pods:
-                runs = "pods" if "kubelet" in has else "units"
-                raise UpError(
-                    f"controlPlane: the cluster is running with {runs}, but the topology specifies "
-                    f"{topology.control_plane}; run `hardway down` first (the state is kept)"
-                )
-            if reason := podnetwork.mismatch(topology.network, has):
-                raise UpError(reason)
 
     def refuse_incomplete_hosts(self, up: Iterable[Host]) -> None:
-        """Raise UpError if a running host was started for the labs and is missing units.
+        """Raise UpError if a running host is missing units, as a host that was started for the labs is.
 
-        Such a host has not imported the daemons, so it cannot fork them. A host started by an earlier version
-        may be missing a new unit. That is only a warning, and the host gets the unit at its next start.
+        Such a host has not imported the daemons, so it cannot fork them.
         """
         for host in up:
             has = self.plan.control(host).units()
-            missing = [unit.name for unit in self.plan.units(host) if unit.name not in has]
-            if missing and has and not Edits(self.plan.root(host), runs=True).is_lab_host():
-                self.report.step(
-                    f"warning: {host.name} was started by an older version of Hardway and does not have "
-                    f"{missing[0]}; run `hardway down` and `hardway up` to add it"
-                )
-            elif missing:
+            if missing := [unit.name for unit in self.plan.units(host) if unit.name not in has]:
                 raise UpError(
                     f"{host.name} was started for the labs and does not have {missing[0]} yet; continue with "
                     "`hardway lab`, or run `hardway down` first (your manual changes are kept)"

@@ -1,4 +1,4 @@
-"""Implements `ClusterHost` for a simulated host, whose supervisor may be from any released version."""
+"""Implements `ClusterHost` for a simulated host."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ class SimulatedHost(LocalHost):
     def start_unit(self, unit: str, *, fresh: bool = False) -> None:
         staticpods.refuse(self.topology, self.entry, unit)
         with self._supervisor() as control:
-            code.start_from_disk(control, unit, fresh=fresh)
+            control.call("start", unit=unit, fresh=fresh)
 
     def check_code(self, unit: str) -> None:
         staticpods.refuse(self.topology, self.entry, unit)

@@ -1,4 +1,4 @@
-"""Records the topology that each running host was started with. `down` deletes the records."""
+"""Records the topology and Hardway's version that hosts were started with. `down` deletes the records."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from collections.abc import Collection
 from pathlib import Path
 
 from apimachinery import atomicfile
+from componentbase.version import VERSION
 from deploy.access.control import Control
 from deploy.plan import state as paths
 from deploy.plan.state import State
@@ -17,6 +18,7 @@ from deploy.topology.changes import RULES, changes, values
 
 SUFFIX = ".topology"
 FOLDER = "state-folder"  # a file containing the state folder's path, for `list` and `--name`
+STARTED_BY = "version"  # a file containing the version of Hardway that started the hosts
 
 
 def _record(state: State, host: Host) -> Path:
@@ -28,6 +30,24 @@ def remember(state: State, topology: Topology, host: Host) -> None:
     if host.name != ROUTER:
         _record(state, host).write_text(json.dumps(values(topology, host)))
     atomicfile.write(state.run / FOLDER, os.fsencode(state.root), durable=False)
+    atomicfile.write(state.run / STARTED_BY, VERSION.encode(), durable=False)
+
+
+def refuse_other_version(state: State, command: str = "hardway") -> None:
+    """Raise ValueError if a host is running that another version of Hardway started.
+
+    This is the only check for such hosts. All other code expects hosts of this version, except the code that
+    stops them.
+    """
+    with contextlib.suppress(PermissionError):  # the command reports that if it needs the hosts
+        with contextlib.suppress(FileNotFoundError):
+            if (state.run / STARTED_BY).read_text() == VERSION:
+                return
+        if any(Control(path.stem, path).is_up() for path in state.run.glob("*.sock")):
+            raise ValueError(
+                f"another version of Hardway started these hosts; run `{command} down` and `{command} up` "
+                "(the state is kept)"
+            )
 
 
 def clusters() -> list[State]:
@@ -50,17 +70,11 @@ def api_address(run: Path) -> str | None:
     return None
 
 
-def is_known(state: State, host: Host) -> bool:
-    """Return True if the host's topology was recorded at its start, which earlier versions did not do."""
-    return _record(state, host).exists()
-
-
 def unapplied(state: State, topology: Topology, up: Collection[Host]) -> list[str]:
     """Return a message for each topology change that cannot be applied to the running hosts."""
     found = [
         str(change)
         for host in up
-        if is_known(state, host)
         for change in changes(json.loads(_record(state, host).read_bytes()), topology, host)
     ]
     listed = {ROUTER, *(host.name for host in topology.hosts)}

@@ -62,7 +62,7 @@ class State:
 
     name: str
     root: Path
-    # Earlier releases derived the ID from this path.
+    # Earlier releases derived the ID from this path, and `down` must find the hosts that they started.
     given: Path = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:

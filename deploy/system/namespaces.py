@@ -88,8 +88,7 @@ def bound(sock: socket.socket, address: str, port: int, *, reuse: bool) -> socke
 def has_own_cgroups(pid: int) -> bool:
     """Return True if the host whose init process is `pid` has its own cgroup namespace.
 
-    Rootless hosts, and hosts started by version 0.3 or earlier, share the machine's cgroup namespace, which
-    only root may re-enter.
+    Rootless hosts share the machine's cgroup namespace, which only root may re-enter.
     """
     try:
         return not Path(f"/proc/{pid}/ns/cgroup").samefile("/proc/self/ns/cgroup")

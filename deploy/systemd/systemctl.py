@@ -58,7 +58,7 @@ def _states(control: Control) -> dict[str, dict[str, Any]]:
 
 def start(control: Control, name: str) -> None:
     """Start a service unless it is running. For a `oneshot` service, wait until it has exited."""
-    code.start_from_disk(control, name)
+    control.call("start", unit=name)
     if _states(control)[name].get("type") == "oneshot":
         _wait_stopped(control, name)
         if _states(control)[name]["failed"]:

@@ -18,6 +18,7 @@ from deploy.bare import addons, cluster, installed, layout, loaded, up
 from deploy.bare.access import BareHost
 from deploy.bringup import down, privileges
 from deploy.bringup.start import UpError
+from deploy.hosts import started
 from deploy.plan.state import State
 from deploy.system import invoker, statedir
 from deploy.topology.fields import HOST_NAME, NAME
@@ -242,4 +243,6 @@ def run(arguments: argparse.Namespace) -> int:
         privileges.ask_sudo("bare hosts need root, for the cgroups and mounts of systemd and containerd")
     state = State(name, (arguments.state or statedir.state(name)).absolute())
     layout.refuse_foreign(state)
+    if arguments.action not in ("down", "clean"):
+        started.refuse_other_version(state, "hardway bare")
     return ACTIONS[arguments.action].run(state, arguments)

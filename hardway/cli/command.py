@@ -41,6 +41,7 @@ class Command:
     previews: bool = False  # without a cluster, it examines the one that `up` would create
     restores: bool = False  # it takes the topology from a backup, unless the user gives one
     deletes: bool = False  # it removes the cluster, so it succeeds if there is none
+    any_version: bool = False  # it also works on hosts that another version of Hardway started
     teaches: bool = False  # it starts and checks the hosts of the labs' cluster
     needs_api: bool = False  # on bare hosts, it needs a cluster that has been built
     # True if the call uses the current topology file. Other calls use the last applied topology.

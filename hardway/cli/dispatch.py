@@ -13,6 +13,7 @@ from deploy import UMASK, ExpectedError
 from deploy.access.host import HOST_ERRORS
 from deploy.bringup import privileges, settlement
 from deploy.bringup.clusters import NoCluster
+from deploy.hosts import started
 from deploy.system import packages, rootless
 from hardway.cli.command import Command
 from hardway.cli.context import Context
@@ -68,6 +69,8 @@ def _run(command: Command, arguments: argparse.Namespace, again: Callable[[], in
 def _on_the_cluster(command: Command, context: Context, again: Callable[[], int]) -> int:
     topology, state, arguments = context.topology, context.state, context.arguments
     if topology.is_bare and command.bare is not None:  # `locate` has refused the other commands
+        if not command.any_version:
+            started.refuse_other_version(state, "hardway bare")
         return command.bare(context)
     if topology.on_machines:
         if command.machines is None:
@@ -81,6 +84,8 @@ def _on_the_cluster(command: Command, context: Context, again: Callable[[], int]
         _take_version(topology.kubernetes_version)
     if rootless.wanted() and not command.outside and not privileges.runs_as_root(state.root):
         return rootless.run(state.root, again)
+    if not command.any_version:
+        started.refuse_other_version(state)
     topology, notes, why_no_egress = settlement.settle(topology, state)
     return command.local(Context(topology, state, arguments, notes, why_no_egress))
 

@@ -65,8 +65,6 @@ def _choose_instance(plan: Plan, name: str, host: Host | None) -> Instance:
 def _checked_unit(plan: Plan, instance: Instance) -> tuple[Unit, Path]:
     """Check that the daemon's code can be imported, and return its unit and its source directory."""
     host_code = code.ask(plan.control(instance.host))
-    if host_code is None:
-        raise ValueError("debug: an older version started this cluster; run `hardway down` and `up` first")
     unit = launch.as_package(placement.describe(plan, instance))
     if unit is None:
         raise ValueError(f"debug: {instance} is not running from Hardway's Python sources")

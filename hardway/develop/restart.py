@@ -95,17 +95,10 @@ class Restart:
             control = self.plan.control(instance.host)
             with _uninterrupted():
                 control.stop(instance.name, self.stop_signal)
-                code.start_from_disk(control, instance.name, fresh=self.fresh)
+                control.call("start", unit=instance.name, fresh=self.fresh)
             if self.host is None:  # restarting a single unit returns immediately, like systemctl
-                health.wait_for_unit(self.plan, instance, self._arguments_of(instance))
+                health.wait_for_unit(self.plan, instance, placement.describe(self.plan, instance).argv)
                 report.step(f"{instance}: restarted")
-
-    def _arguments_of(self, instance: Instance) -> Sequence[str]:
-        try:
-            return placement.describe(self.plan, instance).argv
-        except Refused:  # the host was started by an older version
-            planned = {unit.name: unit.argv for unit in self.plan.units(instance.host)}
-            return planned.get(instance.name, ())
 
     @contextlib.contextmanager
     def _new_image(self, name: str, report: Reporter) -> Iterator[PodRestart]:
@@ -143,8 +136,8 @@ class Restart:
         if instance.is_static_pod:
             return placement.package_in_pod(instance.name), ROOT
         host_code = code.ask(self.plan.control(instance.host))
-        if host_code is None or instance.name not in host_code.packages:
-            raise ValueError(f"--watch: {instance} is not running from this version's Python sources")
+        if instance.name not in host_code.packages:
+            raise ValueError(f"--watch: {instance} is not running from Hardway's Python sources")
         return host_code.packages[instance.name], host_code.root
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from apimachinery import objects as o
 from deploy.access import code
-from deploy.access.control import Control, HostDown
+from deploy.access.control import Control, HostDown, Refused
 from deploy.bringup.finding import Finding
 from deploy.gateway.plan import router_host
 from deploy.images import origins, usage
@@ -41,11 +41,8 @@ def of_units(topology: Topology, state: State) -> list[Finding]:
     for host in (*topology.hosts, router_host(topology)):
         try:
             host_code = code.ask(Control(host.name, state.socket(host.name)))
-        except HostDown:
+        except (HostDown, Refused):
             continue
-        if host_code is None:
-            detail = f"{host.name} was started by an older version of Hardway"
-            return [Finding(TITLE, "", detail, "hardway down; hardway up", fatal=False)]
         for name, changed in host_code.changed.items():
             if files := graph_of(host_code.root).used_by(host_code.packages[name], changed):
                 changes.setdefault(name, {})[host.name] = files

@@ -54,12 +54,11 @@ async def in_own_thread(work: Callable[[Given], Result], given: Given) -> Result
 class ImageStore:
     """The images in the archives of `archives`, and pulled ones. They are unpacked below `root`.
 
-    `in_use` gives the trees that containers need, or None if that is not known. `ids` is the number of user
-    IDs on this node.
+    `in_use` gives the trees that containers need. `ids` is the number of user IDs on this node.
     """
 
     def __init__(
-        self, root: Path, archives: Path, in_use: Callable[[], set[Path] | None] = set, ids: int = ALL_IDS
+        self, root: Path, archives: Path, in_use: Callable[[], set[Path]] = set, ids: int = ALL_IDS
     ) -> None:
         self.root, self.archives = root, archives
         self._in_use, self._ids = in_use, ids
@@ -140,8 +139,6 @@ class ImageStore:
 
     def _unused(self) -> set[Path]:
         in_use = self._in_use()
-        if in_use is None:
-            return set()
         trees = {*self.root.glob("sha256-*"), *self.pulled.root.glob("sha256-*")}
         return trees - in_use - {self.directory(image) for image in self.present()}
 

@@ -28,8 +28,6 @@ ABOUT = "about.json"
 NETWORK = "network.json"
 STOPPED = "stopped"
 FORMAT = 2
-"""Releases up to 0.5.0 wrote no number, and started containers without runc. Their records can be listed,
-stopped and removed. Their sandboxes are never ready, so the kubelet replaces them."""
 
 
 def _read(path: Path) -> dict[str, Any]:
@@ -48,11 +46,6 @@ class Record:
         self.id = directory.name
         self.about = about
         self._started: dict[str, Any] = {}
-
-    @property
-    def is_outdated(self) -> bool:
-        """True if an earlier release has made it."""
-        return self.about.get("format") != FORMAT
 
     @property
     def is_known_to_runc(self) -> bool:
@@ -99,7 +92,7 @@ class Sandbox(Record):
 
     @property
     def ready(self) -> bool:
-        return not self._stopped and not self.is_outdated and self.alive
+        return not self._stopped and self.alive
 
     @property
     def hostname(self) -> str:
@@ -246,9 +239,7 @@ class Records:
     def of_sandbox(self, sandbox: str) -> list[Container]:
         return [container for container in self.containers.values() if container.sandbox == sandbox]
 
-    def trees_in_use(self) -> set[Path] | None:
-        """The unpacked images that containers need. None if that is not known. Any thread may call it."""
+    def trees_in_use(self) -> set[Path]:
+        """The unpacked images that containers need. Any thread may call it."""
         living = [container for container in list(self.containers.values()) if container.exited is None]
-        if any(container.is_outdated for container in living):
-            return None
         return {tree for container in living for tree in container.trees.values()}

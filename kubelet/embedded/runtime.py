@@ -373,19 +373,13 @@ class EmbeddedRuntime:
         ):
             raise RuntimeFailure(f"container {container_id} is still being started")
         if grace > 0 and container.state == pb.CONTAINER_RUNNING:
-            await self._signal(container, await self._stop_signal(container), grace)
+            await self._signal(container, container.about.get("stop_signal", signal.SIGTERM), grace)
         if container.state == pb.CONTAINER_RUNNING:
             await self._signal(container, signal.SIGKILL, KILL_TIMEOUT)
         if container.state == pb.CONTAINER_RUNNING:
             raise RuntimeFailure(f"container {container_id}: its process survives SIGKILL")
         if container.state == pb.CONTAINER_UNKNOWN:
             await self._kill_orphan(container)
-
-    async def _stop_signal(self, container: Container) -> int:
-        if not container.is_outdated:
-            return int(container.about["stop_signal"])
-        image = await asyncio.to_thread(self.images.find, container.about["image"])
-        return spec.stop_signal(image.settings if image else {})
 
     async def _signal(self, container: Container, number: int, wait: float) -> None:
         """Send a signal through the shim, and wait at most `wait` seconds for the container's exit.
@@ -447,8 +441,6 @@ class EmbeddedRuntime:
         container = self._container(container_id)
         if container.state != pb.CONTAINER_RUNNING:
             raise RuntimeFailure(f"container is not running: {container_id}")
-        if container.is_outdated:
-            raise RuntimeFailure("an earlier release has started this container, and it is being replaced")
         return container
 
     async def container_stats(self) -> list[pb.ContainerStats]:

@@ -9,7 +9,9 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+from componentbase.version import VERSION
 from deploy.bare import layout
+from deploy.hosts import started
 from deploy.plan.state import State
 from tests.support.privatemachine import PrivateMachine
 
@@ -65,6 +67,7 @@ class ScriptedHosts:
 def booted(machine: PrivateMachine, state: State) -> Iterator[ScriptedHosts]:
     """The machine's programs must be hidden, so that Python can be replaced."""
     state.run.mkdir(parents=True)
+    (state.run / started.STARTED_BY).write_text(VERSION)
     sockets = [state.socket(host.name) for host in (*layout.HOSTS, layout.REGISTRY)]
     command = [sys.executable, "-I", "-S", "-c", SUPERVISOR, *sockets]
     with subprocess.Popen(command, stdout=subprocess.PIPE) as supervisor:

@@ -138,7 +138,8 @@ def test_a_worker_has_the_paths_programs_and_network_of_a_node(hosts: Hosts, mac
     assert resource.prlimit(pid, resource.RLIMIT_NOFILE)[0] == min(limits[1], 1 << 20)
     assert (process / "comm").read_text() == "hardway-init\n" and os.getsid(pid) != os.getsid(0)
     about = hosts.state.socket("worker-0").stat()
-    assert (about.st_uid, about.st_mode & 0o777) == (61001, 0o600) and started.is_known(hosts.state, WORKER)
+    assert (about.st_uid, about.st_mode & 0o777) == (61001, 0o600)
+    assert (hosts.state.run / f"{WORKER.name}{started.SUFFIX}").exists()
     assert "host worker-0 is up" in hosts.state.log("worker-0", "supervisor").read_text()
     group = CGROUPS.roots[0] / hosts.state.host_cgroup("worker-0")[1:]
     assert (group / "system/cgroup.procs").exists() and (group / "cgroup.subtree_control").exists()

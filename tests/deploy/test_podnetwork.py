@@ -45,26 +45,6 @@ def test_pods_leave_room_for_the_headers_of_the_tunnel() -> None:
 
 
 @pytest.mark.parametrize(
-    ("topology", "units", "said"),
-    [
-        (ROUTES, WORKER, None),
-        (OVERLAY, (*WORKER, "overlay"), None),
-        (
-            OVERLAY,
-            WORKER,
-            "is running with routes, but the topology specifies overlay; run `hardway down` and `hardway up`",
-        ),
-        (ROUTES, (*WORKER, "overlay"), "is running with overlay, but the topology specifies routes"),
-        (OVERLAY, (), None),
-        (OVERLAY, ("haproxy",), None),
-    ],
-)
-def test_a_running_cluster_is_not_switched(topology: Topology, units: tuple[str, ...], said: str) -> None:
-    found = podnetwork.mismatch(topology.network, units)
-    assert said in found if found and said else found == said
-
-
-@pytest.mark.parametrize(
     ("before", "after", "kept"),
     [(ROUTES, ROUTES, True), (OVERLAY, OVERLAY, True), (ROUTES, OVERLAY, False), (OVERLAY, ROUTES, False)],
 )

@@ -199,9 +199,3 @@ def test_a_running_host_cannot_leave_the_topology(
     after = changed("hosts", BASE["hosts"][1:])
     found = started.unapplied(state, after, after.hosts)
     assert [line.partition(",")[0] for line in found] == ["hosts: worker is up"] * is_up
-
-
-def test_hosts_of_a_release_get_a_warning(state: State, capsys: pytest.CaptureFixture[str]) -> None:
-    (state.run / "worker.topology").unlink()
-    BringUp(Up(BEFORE, state), Reporter()).refuse_changes(BEFORE.hosts)
-    assert "an older version of Hardway started worker, so `up` cannot detect" in capsys.readouterr().out

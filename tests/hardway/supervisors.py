@@ -53,7 +53,7 @@ class Supervisor(Control):
 
     def __init__(self, name: str, units: Sequence[str], journal: list[str], sources: Path) -> None:
         super().__init__(name, Path("/nonexistent"))
-        self.journal, self.is_down, self.is_old = journal, False, False
+        self.journal, self.is_down = journal, False
         self.init_pid = NO_PROCESS
         self.entries: dict[str, dict[str, Any]] = {unit: dict(RUNNING) for unit in units}
         self.described = {unit: Unit(name=unit, package="toy", arguments=NO_ENDPOINT) for unit in units}
@@ -91,8 +91,6 @@ class Supervisor(Control):
     def call(self, command: str, **arguments: Any) -> dict[str, Any]:
         self._reach(command)
         self.requests[command] = arguments
-        if command in ("code", "describe") and self.is_old:
-            raise Refused(f"{self.host}: unknown command {command}")
         return getattr(self, f"_on_{command}")(**arguments) or {}
 
     def _on_status(self) -> dict[str, Any]:

@@ -467,24 +467,6 @@ def test_a_seccomp_profile_of_the_node(live: Callable[[Scenario], None], tmp_pat
 
 @pytest.mark.slow
 @pytest.mark.needs("root")
-def test_a_pod_of_an_earlier_release_is_replaced(live: Callable[[Scenario], None], tmp_path: Path) -> None:
-    async def scenario(runtime: EmbeddedRuntime) -> None:
-        sandbox, container = await running(runtime, tmp_path, alone("sleep", "1000"))
-        tree = runtime.records.containers[container].tree
-        for record in (runtime.records.sandboxes[sandbox], runtime.records.containers[container]):
-            for key in ("format", "trees", "stop_signal"):
-                record.about.pop(key, None)
-        assert (await runtime.sandbox_status(sandbox)).status.state == pb.SANDBOX_NOTREADY
-        await runtime.remove_image(containerd.IMAGE)
-        assert tree.exists()
-        await runtime.stop_container(container, 0.01)
-        assert (await runtime.container_status(container)).exit_code == 137
-
-    live(scenario)
-
-
-@pytest.mark.slow
-@pytest.mark.needs("root")
 def test_a_cancelled_start_leaves_no_process(live: Callable[[Scenario], None], tmp_path: Path) -> None:
     async def scenario(runtime: EmbeddedRuntime) -> None:
         for kind in ("sandboxes", "containers"):

@@ -12,7 +12,7 @@ from deploy.bringup import doctor
 from deploy.bringup.plan import Plan
 from deploy.bringup.up import BringUp
 from deploy.gateway import router
-from deploy.hosts import files, started
+from deploy.hosts import files
 from deploy.images import standard
 from deploy.plan import steps
 from deploy.topology import ROUTER, Topology
@@ -67,8 +67,6 @@ def boot(hosts: StubHosts, cluster: LiveCluster) -> Running:
     hosts.start(SMALL, *(host.name for host in SMALL.hosts))
     hosts.start(SMALL, ROUTER, units=["gateway"])
     (hosts.state.run / router.STARTED_FOR).write_text(router._settings_text(SMALL))
-    for host in SMALL.hosts:
-        started.remember(hosts.state, SMALL, host)
     for number, host in enumerate(SMALL.nodes):
         cluster.server.call("PATCH", f"{NODES}/{host.name}", {"spec": {"podCIDR": f"10.200.{number}.0/24"}})
         cluster.server.create(LEASES, {"metadata": {"name": host.name}})

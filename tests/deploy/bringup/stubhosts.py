@@ -22,6 +22,7 @@ from deploy import topology
 from deploy.access.control import Control
 from deploy.access.goals import Reporter
 from deploy.bringup import clusters
+from deploy.hosts import started
 from deploy.plan import sizes
 from deploy.plan.state import State
 from deploy.plan.units import unit_names
@@ -104,6 +105,9 @@ class StubHosts:
     def start(self, cluster: Topology, *names: str, units: Sequence[str] | None = None) -> None:
         """Start hosts, by default with their planned units, all of which run."""
         self.state.run.mkdir(exist_ok=True)
+        for host in cluster.hosts:
+            if host.name in names:
+                started.remember(self.state, cluster, host)
         for name in names:
             planned = [unit_names(cluster, host) for host in cluster.hosts if host.name == name]
             settings = self._settings(cluster, name) | {

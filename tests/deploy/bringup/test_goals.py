@@ -23,39 +23,18 @@ from tests.deploy.up import Up
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 CONTROLLER = TOPOLOGY.by_role("controller")[0]
-EARLIER = UNITS["controller"][:-1]
 
 
 @pytest.mark.parametrize(
-    ("has", "services", "refused", "warned"),
-    [
-        (UNITS["controller"], (), False, False),
-        (EARLIER, (), False, True),
-        (EARLIER, EARLIER, True, False),
-        ((), (), True, False),
-    ],
+    ("has", "refused"), [(UNITS["controller"], False), (UNITS["controller"][:-1], True), ((), True)]
 )
-def test_a_host_that_lacks_a_unit(
-    tmp_path: Path,
-    capsys: pytest.CaptureFixture[str],
-    has: tuple[str, ...],
-    services: tuple[str, ...],
-    refused: bool,
-    warned: bool,
-) -> None:
-    folder = tmp_path / "etc/systemd/system"
-    folder.mkdir(parents=True)
-    for name in services:
-        (folder / f"{name}.service").write_text("")
+def test_a_host_that_lacks_a_unit(tmp_path: Path, has: tuple[str, ...], refused: bool) -> None:
     run = BringUp(Up(TOPOLOGY, State("lab", tmp_path), has=has), Reporter())
     if refused:
         with pytest.raises(UpError, match="controller-0 was started for the labs and does not have"):
             run.refuse_incomplete_hosts([CONTROLLER])
     else:
         run.refuse_incomplete_hosts([CONTROLLER])
-    assert (
-        "started by an older version of Hardway and does not have addonmanager" in capsys.readouterr().out
-    ) == warned
 
 
 @pytest.fixture

@@ -159,15 +159,6 @@ def test_a_refused_topology_changes_nothing(running: Running) -> None:
     overlay = replace(SMALL, network=replace(SMALL.network, pod_network="overlay"))
     refused(running, overlay, r"network\.podNetwork")
     assert running.said("warning") == []
-    for record in running.hosts.state.run.glob(f"*{started.SUFFIX}"):
-        record.unlink()  # as if an earlier version had started the hosts
-    refused(running, overlay, "the cluster is running with routes, but the topology specifies overlay")
-    refused(
-        running,
-        replace(SMALL, control_plane="pods"),
-        "is running with units, but the topology specifies pods",
-    )
-    assert running.said("an older version of Hardway started controller-0, worker-0, worker-1, balancer")
     assert running.up() == []
 
 

@@ -18,9 +18,7 @@ from deploy.addons.folders import Folders
 from deploy.bringup import doctor, registries, renewal, up
 from deploy.bringup.goals import DNS_READY, DNS_SERVICE, HANDED_OVER, Goals, applied
 from deploy.bringup.plan import Plan
-from deploy.bringup.start import UpError
 from deploy.bringup.up import BringUp
-from deploy.hosts import started
 from deploy.images import stored
 from deploy.plan import sizes, steps
 from deploy.plan.units import Unit
@@ -168,54 +166,6 @@ def test_a_missed_early_goal_ends_the_wait_for_static_pods(state: TemporaryState
         [("early", "no image")],
         [],
     )
-
-
-UNKNOWN_HOSTS = {
-    "units stay units": (SMALL, "controller-0", ("apiserver",), ""),
-    "pods stay pods": (PODS, "controller-0", ("kubelet",), ""),
-    "units would become pods": (
-        PODS,
-        "controller-0",
-        ("apiserver",),
-        "running with units, but the topology specifies pods",
-    ),
-    "pods would become units": (
-        SMALL,
-        "controller-0",
-        ("kubelet",),
-        "running with pods, but the topology specifies units",
-    ),
-    "a host of the labs has no units": (PODS, "controller-0", (), ""),
-    "a worker always has a kubelet": (SMALL, "worker-0", ("kubelet", "kubeproxy"), ""),
-    "another pod network": (
-        SMALL,
-        "worker-0",
-        ("kubeproxy", "overlay"),
-        "the cluster is running with overlay",
-    ),
-}
-
-
-@pytest.mark.parametrize(
-    ("cluster", "name", "has", "refusal"), UNKNOWN_HOSTS.values(), ids=list(UNKNOWN_HOSTS)
-)
-def test_the_units_of_an_older_host_show_a_harmful_change(
-    state: TemporaryState, cluster: Topology, name: str, has: tuple[str, ...], refusal: str
-) -> None:
-    run = BringUp(Up(cluster, state, has=has), report := Lines())
-    if refusal:
-        with pytest.raises(UpError, match=refusal):
-            run.refuse_changes([cluster.host(name)])
-    else:
-        run.refuse_changes([cluster.host(name)])
-    assert [line.startswith("warning: ") and name in line for line in report.lines] == [True]
-
-
-def test_a_host_with_a_recorded_topology_gets_no_warning(state: TemporaryState) -> None:
-    state.run.mkdir()
-    started.remember(state, SMALL, WORKER)
-    BringUp(Up(SMALL, state), report := Lines()).refuse_changes([WORKER])
-    assert report.lines == []
 
 
 # -- the machine and the hosts' files ----------------------------------------------------------------------

@@ -200,19 +200,17 @@ def test_a_watch_restarts_after_each_save_and_survives_a_failure(
     assert "toy/app.py changed" in user.written and capsys.readouterr().err.count("has exited") == 2
 
 
-@pytest.mark.parametrize("is_old", [True, False])
-def test_a_watch_refuses_a_unit_whose_code_is_unknown(plan: MemoryPlan, is_old: bool) -> None:
-    plan.hosts["worker-0"].is_old, plan.hosts["worker-0"].code["packages"] = is_old, {}
+def test_a_watch_refuses_a_unit_whose_code_is_unknown(plan: MemoryPlan) -> None:
+    plan.hosts["worker-0"].code["packages"] = {}
     with pytest.raises(
-        ValueError, match="--watch: kubeproxy on worker-0 is not running from this version's Python sources"
+        ValueError, match="--watch: kubeproxy on worker-0 is not running from Hardway's Python sources"
     ):
         Restart(plan, "kubeproxy").watch()
 
 
 def test_debug_refuses_what_does_not_run_our_sources(plan: MemoryPlan) -> None:
     plan.change("balancer", "haproxy", package=None, program="haproxy")
-    plan.hosts["worker-0"].is_old = True
-    for name, message in (("webui", "only in pods"), ("haproxy", "Python sources"), ("kubelet", "version")):
+    for name, message in (("webui", "only in pods"), ("haproxy", "Python sources")):
         with pytest.raises(ValueError, match=message):
             debug.run(plan, name, None, 0)
     assert plan.journal == []
