@@ -88,7 +88,8 @@ def run(action: str, number: int) -> int:
         raise ValueError(
             f"lab: {ROOT} does not contain exercise {number}. Set ${workspace.VARIABLE} to a new folder"
         )
-    exercise, lab = EXERCISES[number], text.find(str(number))
+    exercise = EXERCISES[number]
+    lab = text.find(exercise.name)
     if action == "begin":
         begin(exercise, lab)
         return 0

@@ -13,15 +13,17 @@ from hardway.labs import course
 
 @dataclass(frozen=True)
 class Exercise:
-    lab: int  # the lab's released number, which identifies it in a learner's copy
+    """An exercise, which has the `name` of its lab.
+
+    `lab` identifies it in a learner's copy of the source. That number must never change, because it is in the
+    copy's git history, and because the copy runs its own code.
+    """
+
+    lab: int
+    name: str
     grader: str  # a module in `graders`
     functions: Mapping[str, Sequence[str]]  # by file
     is_raft: bool = False  # also run the standalone Raft simulation, and make the network unreliable
-
-    @property
-    def name(self) -> str:
-        """Return the name of the exercise's lab."""
-        return course.named(str(self.lab))[0].name
 
 
 _VOTE = {
@@ -92,16 +94,16 @@ _SERVICE_RULES = {
 EXERCISES = {
     exercise.lab: exercise
     for exercise in (
-        Exercise(31, "vote", _VOTE, is_raft=True),
-        Exercise(32, "commit", _COMMIT, is_raft=True),
-        Exercise(33, "revisions", _REVISIONS),
-        Exercise(34, "rbac", _RBAC),
-        Exercise(35, "workqueue", _WORK_QUEUE),
-        Exercise(36, "replicaset", _REPLICA_SET),
-        Exercise(37, "rollout", _ROLLING_UPDATE),
-        Exercise(38, "scheduling", _SCHEDULING),
-        Exercise(39, "podplan", _POD_PLAN),
-        Exercise(40, "servicerules", _SERVICE_RULES),
+        Exercise(31, "vote", "vote", _VOTE, is_raft=True),
+        Exercise(32, "commit", "commit", _COMMIT, is_raft=True),
+        Exercise(33, "revisions", "revisions", _REVISIONS),
+        Exercise(34, "rbac", "rbac", _RBAC),
+        Exercise(35, "queue", "workqueue", _WORK_QUEUE),
+        Exercise(36, "replicaset", "replicaset", _REPLICA_SET),
+        Exercise(37, "rollout", "rollout", _ROLLING_UPDATE),
+        Exercise(38, "filter", "scheduling", _SCHEDULING),
+        Exercise(39, "podplan", "podplan", _POD_PLAN),
+        Exercise(40, "rules", "servicerules", _SERVICE_RULES),
     )
 }
 

@@ -44,7 +44,8 @@ class Copy:
         grader = types.ModuleType(f"hardway.labs.exercises.graders.madeup{number}")
         vars(grader).update(plain_cases=lambda: cases("plain"), edge_cases=lambda: cases("edge"))
         self._patch.setitem(sys.modules, grader.__name__, grader)
-        self._patch.setitem(EXERCISES, number, Exercise(number, f"madeup{number}", {"a.py": ["f", "g"]}))
+        exercise = Exercise(number, EXERCISES[number].name, f"madeup{number}", {"a.py": ["f", "g"]})
+        self._patch.setitem(EXERCISES, number, exercise)
         (self.root / workspace.RECORDS / str(number)).touch()
 
     def run(self, action: str, number: int = OWN) -> int:
