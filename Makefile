@@ -27,7 +27,7 @@ LOCKED   := $$(command -v flock > /dev/null && echo flock Makefile)
 IS_IN_PLACE := made=$$(sed -n "s|^command = .* -m venv [^/]*/|/|p" $(VENV)/pyvenv.cfg 2> /dev/null); [ "$${made:-$(VENV)}" -ef $(VENV) ]
 .PHONY: $(shell $(IS_IN_PLACE) || ls $(READY) 2> /dev/null)
 
-PACKAGES := apimachinery apiserver cloudcontroller clusterdns componentbase controllers deploy etcdlite hardway kubeclient kubelet kubeproxy metricsserver ociimage pki scheduler webui
+PACKAGES := apimachinery apiserver cloudcontroller clusterdns componentbase controllers deploy etcdlite hardway kubeclient kubelet kubeproxy metricsserver ociimage pki scheduler
 
 # The parts of `make test-all`; tests/conftest.py says what is in them.
 PLAIN := $(addprefix test-,serial e2e chaos drills rootless embedded world machines bare browser install fresh unfriendly released)

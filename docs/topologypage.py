@@ -1,4 +1,4 @@
-"""Writes docs/topology.md from the declaration of the topology's fields: `python -m deploy.topologydoc`."""
+"""Writes docs/topology.md from the declaration of the topology's fields: `python -m docs.topologypage`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ PATH = ROOT / "docs/topology.md"
 HEAD = """\
 # The topology file
 
-<!-- `python -m deploy.topologydoc` writes this page from deploy/topology/fields.py. -->
+<!-- `python -m docs.topologypage` writes this page from deploy/topology/fields.py. -->
 
 A topology describes one cluster. Specify it with `--topology FILE` or `$HARDWAY_TOPOLOGY`. By default, a new
 cluster uses [`lab.yaml`](../deploy/topologies/lab.yaml), which is a good file to copy. Here is a small one:

@@ -49,7 +49,7 @@ spec:
         - name: webui
           image: ${DNS_IMAGE}
           imagePullPolicy: IfNotPresent
-          command: [/usr/lib/hardway/bin/python3, -m, webui]
+          command: [/usr/lib/hardway/bin/python3, -m, hardway.webui]
           args: [--bind-address=0.0.0.0, --port=8080, --libraries=/usr/lib/hardway/browser]
           ports:
             - {name: http, containerPort: 8080, protocol: TCP}

@@ -35,11 +35,11 @@ BUSYBOX_REFERENCES = (
     "docker.io/library/busybox:latest",
     f"docker.io/library/busybox:{substitutes.BUSYBOX_TAG}",
 )
-# `controllers` is for local volumes and Ingresses, and `webui` for the web page. They use the same
+# `controllers` is for local volumes and Ingresses, and `hardway/webui` for the web page. They use the same
 # image, because a second one would cost every worker a second import.
 DNS_PACKAGES = (
     *("apimachinery", "clusterdns", "componentbase", "controllers", "kubeclient", "pki"),
-    *("webui", "hardway/webui", "hardway/why"),
+    *("hardway/webui", "hardway/why"),
     # `why` only parses the names of images. The rest of the package would need a library for zstd.
     *(f"ociimage/{name}.py" for name in ("__init__", "errors", "ownimages", "reference", "substitutes")),
 )

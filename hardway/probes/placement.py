@@ -37,7 +37,7 @@ class AddOnDaemon:
 IN_ADDONS: Mapping[str, AddOnDaemon] = {
     "clusterdns": AddOnDaemon("clusterdns.coredns", "20-cluster-dns"),
     "local-path-provisioner": AddOnDaemon("controllers.localpath", "30-local-path"),
-    "webui": AddOnDaemon("webui.__main__", "40-webui"),
+    "webui": AddOnDaemon("hardway.webui.__main__", "40-webui"),
     "ingress": AddOnDaemon("controllers.ingress", "50-ingress", "PodTemplate"),
 }
 

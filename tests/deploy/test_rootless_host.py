@@ -41,7 +41,7 @@ def test_the_folder_of_pod_networks_is_the_hosts_own(tmp_path: Path) -> None:
         refused = subprocess.run([*front, "ls", "/etc/cni/net.d"], capture_output=True, check=False)
         assert b"Permission denied" in refused.stderr
         python, where = [*front, sys.executable, "-m"], [str(TOPOLOGIES / "lab.yaml"), str(home / "state")]
-        exec_there = ["deploy", "--topology", where[0], "--state", where[1], "exec", "worker-0", "--"]
+        exec_there = ["hardway", "--topology", where[0], "--state", where[1], "exec", "worker-0", "--"]
         try:
             elsewhere.run([*python, "tests.deploy.bare", *where, "up", "worker-0"])
             elsewhere.run([*python, "tests.deploy.bare", *where, "pods", "worker-0"])

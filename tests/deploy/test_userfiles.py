@@ -357,6 +357,6 @@ def test_a_damaged_file_is_read_or_refused_in_one_line(kind: Kind, count: int, f
 
 def test_the_reference_is_that_of_the_declaration(file: Path) -> None:
     page = topologypage.page()
-    assert topologypage.PATH.read_text() == page, "python -m deploy.topologydoc"
+    assert topologypage.PATH.read_text() == page, "python -m docs.topologypage"
     assert KINDS["lab"].of(file, page.split("```")[1].removeprefix("yaml")).name == "small"
     assert "|  |\n" not in page, "each field has a meaning"

@@ -59,7 +59,7 @@ def test_block(cluster: Cluster, tmp_path: Path, name: str) -> None:
     """Run a block as written. Only the path of `hardway` and the port are replaced for this cluster."""
     wrapper = tmp_path / "hardway"
     where = ["--topology", str(cluster.topology), "--state", str(cluster.state)]
-    command = f'exec {shlex.join([sys.executable, "-m", "deploy", *where])} "$@"'
+    command = f'exec {shlex.join([sys.executable, "-m", "hardway", *where])} "$@"'
     wrapper.write_text(f"#!/bin/sh\n{command}\n")
     wrapper.chmod(wrapper.stat().st_mode | stat.S_IXUSR)
     script = BLOCKS[name] + (ROLL_OUT_AND_DELETE if name == "kubectl" else "")
@@ -82,7 +82,7 @@ def test_a_cluster_of_its_own_on_the_real_etcd(tmp_path: Path) -> None:
     state = tmp_path / "state"
     state.mkdir()
     script = BLOCKS["realetcd"].replace(".state/", f"{state}/").replace(":6453", f":{free_port()}")
-    script = script.replace("{ hardway ", f"{{ {shlex.quote(sys.executable)} -m deploy ")
+    script = script.replace("{ hardway ", f"{{ {shlex.quote(sys.executable)} -m hardway ")
     done = subprocess.run(
         ["bash", "-euo", "pipefail", "-c", f"trap 'onetcd clean' EXIT; {script}"],
         capture_output=True,

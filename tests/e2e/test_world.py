@@ -64,7 +64,7 @@ class Shell:
         wrapper = home / "bin" / "hardway"
         search, python = _as_on_debian() if user else (os.environ["PATH"], sys.executable)
         packages = sysconfig.get_path("purelib")
-        command = shlex.join(["env", f"PYTHONPATH={packages}", str(python), "-m", "deploy"])
+        command = shlex.join(["env", f"PYTHONPATH={packages}", str(python), "-m", "hardway"])
         wrapper.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
         wrapper.chmod(0o755)
         os.chown(home, *owner)

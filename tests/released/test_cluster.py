@@ -107,7 +107,7 @@ def run_its_blocks(release: Version, cluster: Cluster) -> None:
     blocks = dict(pages.RUN.findall(release.page("README.md") + release.page("docs/clients.md")))
     server = cluster.kubectl("config", "view", "--minify", "-o", "jsonpath={.clusters[0].cluster.server}")
     # Later pages expect the command on the PATH.
-    function = f'hardway() {{ {shlex.join([sys.executable, "-m", "deploy", *where(cluster)])} "$@"; }}\n'
+    function = f'hardway() {{ {shlex.join([sys.executable, "-m", "hardway", *where(cluster)])} "$@"; }}\n'
     for name in ("kubectl", "curl", "etcdctl"):
         script = function + blocks[name].replace(".venv/bin/hardway", "hardway")
         script = script.replace("https://127.0.0.1:6443", server)
@@ -169,7 +169,7 @@ def gain_ipv6(cluster: Cluster) -> None:
 
 
 def test_its_state_and_its_backup_open(release: Version, cluster: Cluster) -> None:
-    then, backup = release.python("-m", "deploy", *where(cluster)), cluster.state.parent / "backup.tar"
+    then, backup = release.hardway(*where(cluster)), cluster.state.parent / "backup.tar"
     manual = release.etcd_page() + release.page("docs/backup.md")
     has_backups = "hardway backup" in manual
     programs_then = debs.unpacked("containerd") / "usr/bin"  # the releases used the distribution's containerd

@@ -19,7 +19,7 @@ def test_an_upgraded_cluster_does_not_use_docker_hub(release: Version, short_pat
     cluster = Cluster(topology, short_path / "state")
     try:
         where = ["--topology", str(topology), "--state", str(cluster.state)]
-        run(release.python("-m", "deploy", *where, "up"), timeout=400)
+        run(release.hardway(*where, "up"), timeout=400)
         legacy_image = ownimages.dns_image(cluster)
         assert legacy_image.startswith("docker.io/hardway/clusterdns:")
         cluster.hardway("down")

@@ -21,6 +21,11 @@ class Version:
         """A command line that imports this version, whatever the current folder is."""
         return [self.interpreter, "-P", *arguments]
 
+    def hardway(self, *arguments: str) -> list[str]:
+        """A command line of this version's `hardway`. Early releases had it in the package `deploy`."""
+        has_deploy = (self.tree / "deploy/__main__.py").exists()
+        return self.python("-m", "deploy" if has_deploy else "hardway", *arguments)
+
     def output(self, *arguments: str) -> str:
         return run(self.python(*arguments), warnings=False)
 

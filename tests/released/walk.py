@@ -39,7 +39,8 @@ class Terminal:
 
     def _argv(self, command: str) -> list[str]:
         python = shlex.join(self.version.python())
-        command = re.sub("^python ", f"{python} ", re.sub("^hardway ", "python -m deploy ", command))
+        command = re.sub("^python ", f"{python} ", command)
+        command = re.sub("^hardway ", f"{shlex.join(self.version.hardway())} ", command)
         script = [f"cd {shlex.quote(str(self.folder))}", self.line("cluster="), self.line("export ETCDCTL")]
         return [*self.front, "bash", "-ec", "\n".join([*script, f"exec env {command}"])]
 

@@ -239,9 +239,8 @@ def test_hosts_start_with_their_files_and_without_outdated_ones(real: Plan, stat
     assert (real.root(WORKER) / "etc/hostname").read_text() == "worker-0\n"
     assert [unit.is_running for unit in real.control(CONTROLLER).units().values()] == [True, True]
     assert all(map(apiclients.is_held, real.control(WORKER).units().values()))
-    assert (state.run / f"{WORKER.name}{started.SUFFIX}").exists() and (
-        state.run / "runtime"
-    ).read_text() == "embedded"
+    assert (state.run / f"{WORKER.name}{started.SUFFIX}").exists()
+    assert (state.run / "runtime").read_text() == "embedded"
     assert state.run.stat().st_mode & 0o777 == 0o700
     socket.create_connection(real.topology.outside).close()
     down.stop(state, real.topology, limit=0)

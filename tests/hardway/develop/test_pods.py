@@ -138,7 +138,7 @@ def test_a_restart_records_its_sources_and_removes_unused_archives(
 def test_status_names_the_pods_whose_image_has_older_code(tmp_path: Path) -> None:
     state, now = running(SMALL, tmp_path).state, sources.take_snapshot()
     origins.remember(state, USED, now)
-    edited = ("webui/__main__.py", "webui/__init__.py", "clusterdns/coredns.py")
+    edited = ("hardway/webui/__main__.py", "hardway/webui/app.py", "clusterdns/coredns.py")
     origins.remember(state, OLD, {name: version for name, version in now.items() if name not in edited})
     pods = [
         *(pod("webui-a", node="b"), pod("webui-b", node="a"), pod("clusterdns-a")),
@@ -148,7 +148,7 @@ def test_status_names_the_pods_whose_image_has_older_code(tmp_path: Path) -> Non
     ]
     assert [(each.text, each.fix) for each in outdated.of_pods(pods, state)] == [
         (
-            "webui on a, b runs older code than is on disk: webui/__init__.py and 1 more changed",
+            "webui on a, b runs older code than is on disk: hardway/webui/__main__.py and 1 more changed",
             "hardway restart webui",
         ),
         (

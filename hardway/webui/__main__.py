@@ -1,4 +1,4 @@
-"""`python -m webui`."""
+"""`python -m hardway.webui`: the server in the pod of the add-on `40-webui`."""
 
 import sys
 
