@@ -123,7 +123,6 @@ def _list_labs(arguments: argparse.Namespace) -> int:
             {
                 "name": each.name,
                 "part": each.part,
-                "numbers": list(each.numbers),
                 "title": each.title,
                 "path": str(each.path),
                 "progress": progress,

@@ -16,15 +16,14 @@ BUILD, USE, OPERATE, WRITE = "build", "use", "operate", "write"
 
 @dataclass(frozen=True)
 class Entry:
-    """A lab in the course. `numbers` are its names in earlier releases, which commands still accept."""
+    """A lab in the course."""
 
     name: str
-    numbers: tuple[int, ...] = ()
     is_simulated: bool = False  # such a lab needs neither hosts nor root
 
 
 PARTS: dict[str, tuple[Entry, ...]] = {
-    BUILD: tuple(Entry(f"{number:02}", (number,)) for number in range(13)),
+    BUILD: tuple(Entry(f"{number:02}") for number in range(13)),
     USE: (
         Entry("services"),
         Entry("config"),
@@ -39,39 +38,39 @@ PARTS: dict[str, tuple[Entry, ...]] = {
     ),
     OPERATE: (
         Entry("worker"),
-        Entry("members", (14,)),
-        Entry("backup", (17, 18)),
+        Entry("members"),
+        Entry("backup"),
         Entry("drain"),
-        Entry("join", (15,)),
-        Entry("certificates", (13,)),
-        Entry("upgrade", (16, 19)),
-        Entry("static", (23,)),
+        Entry("join"),
+        Entry("certificates"),
+        Entry("upgrade"),
+        Entry("static"),
         Entry("kubeadm"),
-        Entry("overlay", (20,)),
-        Entry("csi", (21,)),
-        Entry("ingress", (24,)),
-        Entry("requests", (42,), is_simulated=True),
-        Entry("chaos", (22,)),
+        Entry("overlay"),
+        Entry("csi"),
+        Entry("ingress"),
+        Entry("requests", is_simulated=True),
+        Entry("chaos"),
     ),
     WRITE: (
-        Entry("breakpoints", (26,)),
-        Entry("controller", (30,)),
-        Entry("admission", (25,)),
-        Entry("plugin", (27,)),
-        Entry("field", (41,)),
-        Entry("stale", (29,)),
-        Entry("raft", (28,)),
+        Entry("breakpoints"),
+        Entry("controller"),
+        Entry("admission"),
+        Entry("plugin"),
+        Entry("field"),
+        Entry("stale"),
+        Entry("raft"),
         # The exercises, from easy to hard.
-        Entry("filter", (38,)),
-        Entry("rbac", (34,)),
-        Entry("queue", (35,)),
-        Entry("replicaset", (36,)),
-        Entry("revisions", (33,)),
-        Entry("rollout", (37,)),
-        Entry("rules", (40,)),
-        Entry("vote", (31,)),
-        Entry("commit", (32,)),
-        Entry("podplan", (39,)),
+        Entry("filter"),
+        Entry("rbac"),
+        Entry("queue"),
+        Entry("replicaset"),
+        Entry("revisions"),
+        Entry("rollout"),
+        Entry("rules"),
+        Entry("vote"),
+        Entry("commit"),
+        Entry("podplan"),
     ),
 }
 
@@ -89,7 +88,7 @@ def named(word: str) -> list[Entry]:
     found = []
     for part, entries in PARTS.items():
         for entry in entries:
-            has_number = any(number in numbers for number in entry.numbers)
+            has_number = part == BUILD and int(entry.name) in numbers
             if has_number or word in (entry.name, part, f"{part}-{entry.name}"):
                 found.append(entry)
     return found

@@ -74,11 +74,6 @@ class Lab:
         return int(self.name)
 
     @property
-    def numbers(self) -> tuple[int, ...]:
-        """Return the numbers by which earlier releases knew this lab, which commands still accept."""
-        return tuple(number for entry in course.named(self.name) for number in entry.numbers)
-
-    @property
     def label(self) -> str:
         """Return the lab's name and title, for use after the word "lab" in a message."""
         return f"{self.name}, {self.title}"

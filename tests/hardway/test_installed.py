@@ -24,14 +24,14 @@ def test_it_has_the_labs_and_keeps_clusters_outside_its_environment(python: Path
 
 def test_an_exercise_is_made_and_graded_from_the_package(python: Path, tmp_path: Path) -> None:
     script = f"""
-        {python.with_name("hardway")} lab 38
+        {python.with_name("hardway")} lab filter
         . ~/hardway-exercises/activate
         echo 'def unfinished(:' >> apimachinery/tolerations.py
-        hardway lab check 38
+        hardway lab check filter
         git checkout --quiet -- .
-        hardway lab check 38
+        hardway lab check filter
         git checkout --quiet original -- .
-        hardway lab check 38
+        hardway lab check filter
     """
     environment = {"HOME": str(tmp_path), "PATH": "/usr/bin:/bin"}
     result = subprocess.run(

@@ -26,10 +26,6 @@ def test_the_sidebar_has_every_page_in_the_order_of_the_list() -> None:
     assert shown == [lab.path.stem for lab in LABS]
 
 
-def test_each_released_number_leads_to_one_lab() -> None:
-    assert sorted(number for lab in LABS for number in lab.numbers) == list(range(43))
-
-
 def test_a_name_means_nothing_else() -> None:
     words = [*(lab.name for lab in LABS), *course.PARTS, "check", "env", "hosts", "folder", "run", "list"]
     assert len(set(words)) == len(words)
@@ -40,12 +36,10 @@ def test_a_name_means_nothing_else() -> None:
     [
         ("8", ["08"]),
         ("01-03", ["01", "02", "03"]),
-        ("17", ["backup"]),
         ("Backup", ["backup"]),
         ("operate-backup", ["backup"]),
-        ("31-34", ["rbac", "revisions", "vote", "commit"]),
-        ("42-99999999999999", ["requests"]),
-        *((word, []) for word in ("", "-", "43", "05-01", "use-backup", "1-x", "²")),
+        ("12-99999999999999", ["12"]),
+        *((word, []) for word in ("", "-", "13", "31", "05-01", "use-backup", "1-x", "²")),
     ],
 )
 def test_what_a_word_stands_for(word: str, names: list[str]) -> None:
@@ -62,8 +56,8 @@ def test_a_word_for_no_lab_or_many_is_refused(word: str, why: str) -> None:
 
 
 def test_an_exercise_is_recorded_under_its_released_number() -> None:
-    assert catalogue.named("vote") is catalogue.named("31") is catalogue.EXERCISES[31]
-    assert catalogue.named("31-32") is None
+    assert catalogue.named("vote") is catalogue.EXERCISES[31]
+    assert catalogue.named("write") is None
 
 
 def test_a_missing_page_is_named(tmp_path: Path) -> None:

@@ -133,7 +133,7 @@ def test_a_second_start_changes_nothing_and_names_the_functions_again(
     (copy.root / "activate").write_text("the learner's")
     assert copy.run("begin") == 0 and (copy.root / "activate").read_text() == "the learner's"
     lines = capsys.readouterr().out.splitlines()
-    assert "already started this lab" in lines[0] and lines[1].endswith(str(text.find(str(OWN)).path))
+    assert "already started this lab" in lines[0] and lines[1].endswith(str(text.find("queue").path))
     assert [line for line in lines if line.startswith(" ")] == [
         "    a.py: f, g",
         f"    source {copy.root}/activate",

@@ -17,7 +17,7 @@ from tests.hardway.labs.learner import FUNCTIONS, grade, replaced, source_of
 
 pytestmark = pytest.mark.medium
 
-PAGES = {number: lab.path.read_text() for lab in text.load() for number in lab.numbers}
+PAGES = {number: text.find(exercise.name).path.read_text() for number, exercise in EXERCISES.items()}
 IN_FLOATS = (
     "(lambda value, total, round_up: value if isinstance(value, int)"
     " else int(-(-({0}) // 1) if round_up else {0}))"

@@ -58,7 +58,7 @@ def test_a_pattern_replaces_the_sample_output() -> None:
 
 @pytest.mark.parametrize(
     ("word", "names"),
-    [("01-03", ["01", "02", "03"]), ("18", ["backup"]), ("Use-Jobs", ["jobs"]), ("01-x", []), ("x-01", [])],
+    [("01-03", ["01", "02", "03"]), ("8", ["08"]), ("Use-Jobs", ["jobs"]), ("01-x", []), ("x-01", [])],
 )
 def test_a_word_names_labs_by_range_number_or_page(word: str, names: list[str]) -> None:
     assert [each.name for each in course.named(word)] == names

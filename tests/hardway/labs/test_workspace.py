@@ -116,20 +116,20 @@ def test_a_learners_session(tmp_path: Path) -> None:
         assert result.returncode == code, result.stdout + result.stderr
         return result.stdout + result.stderr
 
-    assert "Run `hardway lab queue`" in hardway("lab", "check", "35", code=1)
-    hardway("lab", "35", code=0)
+    assert "Run `hardway lab queue`" in hardway("lab", "check", "queue", code=1)
+    hardway("lab", "queue", code=0)
     variables |= SourceCopy(root).variables()
-    assert "not begun lab vote" in hardway("lab", "check", "31", code=1)
-    hardway("lab", "31", code=0)
+    assert "not begun lab vote" in hardway("lab", "check", "vote", code=1)
+    hardway("lab", "vote", code=0)
 
     queue = root / "kubeclient/workqueue.py"
     edit(queue, "def done(", "def done((")
-    report = hardway("lab", "check", "35", code=1)
+    report = hardway("lab", "check", "queue", code=1)
     assert "Your code cannot be imported" in report and "SyntaxError" in report
 
     workspace._git(root, "checkout", workspace.ORIGINAL, "--", str(queue))
     assert "edge cases: passed" in hardway("lab", "check", "queue", "--no-simulation", code=0)
-    assert "a cluster needs lab vote too" in hardway("lab", "check", "35", code=1)
+    assert "a cluster needs lab vote too" in hardway("lab", "check", "queue", code=1)
     progress = {
         each["name"]: each["progress"] for each in json.loads(hardway("lab", "list", "-o", "json", code=0))
     }
@@ -152,5 +152,5 @@ def test_a_learners_session(tmp_path: Path) -> None:
         queue, "self._queued.append(key)", 'self._queued.append(key); assert key != "default/web", "planted"'
     )
     variables["TMPDIR"] = str(tmp_path)
-    report = hardway("lab", "check", "35", code=1)
+    report = hardway("lab", "check", "queue", code=1)
     assert "simulation: FAILED" in report and "planted" in report, report
