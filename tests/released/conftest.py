@@ -57,4 +57,4 @@ def release(request: pytest.FixtureRequest) -> Iterator[Version]:
             install = ["install", "--quiet", "--no-deps", *lacking]
             run([sys.executable, "-m", "pip", "--python", python, *install], timeout=600)
         run([python, str(tree / "hatch_build.py")], timeout=300)
-        yield Version(tree, python)
+        yield Version(tree, python, request.param)

@@ -1,4 +1,4 @@
-"""Today's code opens the bare hosts of a release, while they run and after a poweroff."""
+"""Today's code stops the bare hosts of a release, and starts them again with all their files."""
 
 from __future__ import annotations
 
@@ -43,12 +43,13 @@ def test_a_reader_goes_on_with_all_files_data_and_snapshots(release: Version, tm
         then.sh("server", "etcdctl put word saved; etcdctl snapshot save snapshot.db; etcdctl put word later")
         identity = then.sh("node-0", f"touch {FILES}; {IDENTITY}")
 
-        today.must("up")
-        today.sh("node-0", PULL)
-        # After an upgrade, the same script runs the new sources. Here those have another path.
-        today.sh("server", "install /srv/downloads/controller/etcd /usr/local/bin")
+        if not release.is_current:
+            assert "run `hardway bare down` and `hardway bare up`" in today.tool("status", code=1)
         today.must("down")
         today.must("up")
+        # After an upgrade, the same script runs the new sources. Here those have another path.
+        install = "install /srv/downloads/controller/etcd /usr/local/bin"
+        today.sh("server", f"{install}; systemctl reset-failed etcd; systemctl restart etcd")
 
         assert today.sh("jumpbox", f"ssh node-0 'cat {FILES} && {IDENTITY}'") == identity
         assert int(today.sh("node-0", f"{PULL} > /dev/null; grep -c BEGIN /etc/ssl/certs/*.crt")) > 1

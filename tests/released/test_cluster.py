@@ -18,10 +18,11 @@ from deploy.system import debs, packages
 from tests.e2e.cluster import Cluster, eventually, run
 from tests.released.version import TODAY, Version
 from tests.support import pages
+from tests.support.needs import PROMISED
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.needs("root", "busybox", "containerd", "kubectl", "ipv6")
-UNLISTED = "admissionregistration.k8s.io/v1beta1"  # served, but not in discovery (docs/api.md)
+BETA = "admissionregistration.k8s.io/v1beta1"  # the first releases served it without `--runtime-config`
 KEPT = """
 apiVersion: v1
 kind: Secret
@@ -49,27 +50,6 @@ spec:
         command: [sleep, "3600"]
         envFrom: [{secretRef: {name: kept}}]
         volumeMounts: [{name: data, mountPath: /data}]
-"""
-FAULT_PROGRAM = """
-import pathlib, subprocess, sys
-from deploy import topology
-{imports}
-
-def round_trip():
-    command = ["nsenter", "--net=" + lab.network("worker-1"), sys.executable, "-c", CONNECT]
-    return float(subprocess.check_output([*command, lab.address("worker-0")]))
-
-CONNECT = (
-    "import socket, sys, time; began = time.monotonic(); "
-    "socket.create_connection((sys.argv[1], 10250), 20); print(time.monotonic() - began)"
-)
-file = pathlib.Path(sys.argv[1])
-lab = cluster = {cluster_class}(topology.load(file), State("lab", pathlib.Path(sys.argv[2])), file)
-{inject}
-(record,) = active.active(lab)
-print(record.fault, round_trip() >= 0.2)
-{undo}
-print(active.active(lab), any(round_trip() < 0.2 for _ in range(20)))
 """
 
 
@@ -115,37 +95,15 @@ def run_its_blocks(release: Version, cluster: Cluster) -> None:
 
 
 def run_its_fault_from_python(release: Version, cluster: Cluster) -> None:
-    """From 0.3.0 on, the page has a whole program."""
     shown = re.search(
         r"(?s)<!-- file: kill_leader.py -->\n```python\n(.*?)```", release.page("docs/chaos.md")
     )
-    if shown is None:
-        run_its_two_lines(release, cluster)
-        return
+    assert shown
     opening = f"Cluster.open(state={str(cluster.state)!r}, topology={str(cluster.topology)!r})"
     output = TODAY.output("-c", shown[1].replace("Cluster.open()", opening))
     old_leader, new_leader = re.findall(r"leader is (controller-\d)", output)
     assert old_leader != new_leader
     assert output.endswith("faults in force: []\n")
-
-
-def run_its_two_lines(release: Version, cluster: Cluster) -> None:
-    """The page shows two lines. The imports are those that a program of that release needed for them."""
-    inject, undo = re.findall(r"(?m)^    (handle\b.*)", release.page("docs/chaos.md"))
-    modules = {}
-    for name in release.python_names():
-        if (match := re.fullmatch(r"(.*\.chaos)\.(active|catalogue)\..*", name)) or (
-            match := re.fullmatch(r"(.*\.(?:chaos\.\w+|state))\.([A-Z]\w+)", name)
-        ):
-            modules[match[2]] = match[1]
-    program = FAULT_PROGRAM.format(
-        imports="\n".join(f"from {module} import {name}" for name, module in modules.items()),
-        cluster_class="Lab" if "Lab" in modules else "Cluster",
-        inject=inject,
-        undo=undo,
-    )
-    output = TODAY.output("-Wignore", "-c", program, str(cluster.topology), str(cluster.state))
-    assert output == "delay True\n[] True\n"
 
 
 def gain_ipv6(cluster: Cluster) -> None:
@@ -182,6 +140,7 @@ def test_its_state_and_its_backup_open(release: Version, cluster: Cluster) -> No
     served = routes(cluster)
     if has_backups:
         run([*then, "backup", str(backup)])
+    assert release.is_current or "run `hardway down` and `hardway up`" in cluster.hardway("up", code=1)
     assert "stopped" in cluster.hardway("down")  # a user pulls while the cluster runs
 
     cluster.hardway("up")
@@ -192,11 +151,11 @@ def test_its_state_and_its_backup_open(release: Version, cluster: Cluster) -> No
     )
     eventually("every API is served", lambda: "pods.metrics.k8s.io" in routes(cluster))
     assert runs_containerd(cluster, "containerd")
-    assert served - routes(cluster) <= {UNLISTED}
-    cluster.kubectl("get", "--raw", f"/apis/{UNLISTED}/mutatingadmissionpolicies")
+    assert served - routes(cluster) <= {BETA}
     assert cluster.get("ingressclass", "hardway")["spec"] == {"controller": "hardway.dev/ingress"}
-    run_its_blocks(release, cluster)
-    run_its_fault_from_python(release, cluster)
+    if release.commit == PROMISED:
+        run_its_blocks(release, cluster)
+        run_its_fault_from_python(release, cluster)
     gain_ipv6(cluster)
 
     if has_backups:

@@ -1,4 +1,4 @@
-"""Commands, flags, make targets, Python names and files of a release are still accepted."""
+"""Commands, flags, make targets, Python names and files of 0.9.0 work, or have an upgrade step."""
 
 from __future__ import annotations
 
@@ -14,7 +14,9 @@ from hardway.chaos.scenarios import schema
 from tests.e2e.cluster import run
 from tests.released.version import NAMES_SCRIPT, TODAY, Version
 from tests.support import adding, pages
-from tests.support.needs import RELEASES
+from tests.support.needs import PROMISED
+
+pytestmark = pytest.mark.parametrize("release", [PROMISED], indirect=True)
 
 DAEMONS = (
     *("apiserver", "cloudcontroller", "clusterdns", "controllers", "etcdlite", "kubelet", "kubeproxy"),
@@ -22,10 +24,7 @@ DAEMONS = (
 )
 COMMANDS = """
 import argparse
-try:
-    from deploy import cli
-except ImportError:
-    from hardway.cli import app as cli
+from hardway.cli import app as cli
 
 def show(parser, path):
     for action in parser._actions:
@@ -38,18 +37,16 @@ def show(parser, path):
 show(cli.parser(), "hardway")
 """
 NAMES = """
-import importlib.util, inspect, sys
+import inspect, sys
+import hardway.testing as testing
 
-if importlib.util.find_spec("hardway"):
-    import hardway.testing as testing
-
-    for name in filter(lambda name: hasattr(testing, name), sys.argv[1:]):
-        found = getattr(testing, name)
-        members = inspect.getmembers(found) if inspect.isclass(found) else [("", found)]
-        for member, value in [(member, value) for member, value in members if not member.startswith("_")]:
-            print(name, member)
-            for parameter in inspect.signature(value).parameters if inspect.isfunction(value) else ():
-                print(name, member, parameter)
+for name in filter(lambda name: hasattr(testing, name), sys.argv[1:]):
+    found = getattr(testing, name)
+    members = inspect.getmembers(found) if inspect.isclass(found) else [("", found)]
+    for member, value in [(member, value) for member, value in members if not member.startswith("_")]:
+        print(name, member)
+        for parameter in inspect.signature(value).parameters if inspect.isfunction(value) else ():
+            print(name, member, parameter)
 """
 
 
@@ -58,6 +55,12 @@ def lost(release: Version, pattern: str, *arguments: str) -> set[str]:
     then, now = (set(re.findall(pattern, each.output(*arguments))) for each in (release, TODAY))
     assert now
     return then - now
+
+
+def upgrade_steps() -> str:
+    """The sections "Upgrade" of all versions after 0.9.0."""
+    later = TODAY.page("CHANGELOG.md").partition("\n## 0.9.0 ")[0]
+    return "".join(re.findall(r"(?ms)^### Upgrade$(.*?)^##", later))
 
 
 def test_commands_keep_their_options(release: Version) -> None:
@@ -74,7 +77,7 @@ def test_daemons_keep_their_flags(release: Version, daemon: str) -> None:
 def test_the_python_names_of_its_manual_stay(release: Version) -> None:
     names = release.python_names()
     assert any(name.endswith(".State") for name in names), "the search has missed what faults need"
-    assert lost(release, ".+", "-Wignore", NAMES_SCRIPT, "describe", *names) == set()
+    assert lost(release, ".+", NAMES_SCRIPT, "describe", *names) == set()
 
 
 def test_its_recipe_for_a_controller_works(release: Version, tmp_path: Path) -> None:
@@ -85,7 +88,6 @@ def test_its_recipe_for_a_scheduler_plugin_works(release: Version, tmp_path: Pat
     adding.check_plugin_recipe(tmp_path, release.tree)
 
 
-@pytest.mark.parametrize("release", RELEASES[1:], indirect=True)  # the first had no `hardway.testing`
 def test_the_documented_members_of_the_test_api_stay(release: Version) -> None:
     manual = "".join(page.read_text() for page in release.tree.glob("docs/testing*.md"))
     documented = set(re.findall(r"\w+", manual)) | {""}
@@ -137,7 +139,8 @@ def test_the_modules_that_its_pages_and_units_run_stay(release: Version) -> None
     }
     ours = {name for name in named if not name.startswith(("tests.", "pip", "pytest", "venv"))}
     assert "kubelet" in ours
-    assert sorted(name for name in ours if not _runs_as_main(name)) == []
+    gone = sorted(name for name in ours if not _runs_as_main(name))
+    assert [name for name in gone if f"`python -m {name}`" not in upgrade_steps()] == []
 
 
 def test_its_units_keep_their_names(release: Version) -> None:
@@ -147,15 +150,10 @@ def test_its_units_keep_their_names(release: Version) -> None:
 
 @pytest.mark.serial  # `explore` counts only idle time, so it takes far longer beside a release's cluster
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize(
-    ("release", "count"),
-    [(release, 1 if release == "aa5f57c" else 3) for release in RELEASES[1:]],
-    indirect=["release"],
-)
-def test_the_operator_test_of_its_manual_passes(release: Version, count: int, tmp_path: Path) -> None:
+def test_the_operator_test_of_its_manual_passes(release: Version, tmp_path: Path) -> None:
     files = re.findall(r"<!-- file: (\S+) -->\n```\w+\n(.*?)```", release.page("docs/testing.md"), re.S)
     for name, text in files:
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(text)
     command = ["env", "-C", str(tmp_path), *TODAY.python("-m", "pytest")]
-    assert f"{count} passed" in run(command, timeout=600)  # as for today's page, in hardway/test_page.py
+    assert "3 passed" in run(command, timeout=600)  # as for today's page, in hardway/test_page.py

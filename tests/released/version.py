@@ -6,8 +6,9 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
+from componentbase.version import VERSION
 from tests.e2e.cluster import run
-from tests.support.needs import ROOT
+from tests.support.needs import PROMISED, ROOT
 
 NAMES_SCRIPT = str(Path(__file__).with_name("names.py"))
 
@@ -16,6 +17,7 @@ NAMES_SCRIPT = str(Path(__file__).with_name("names.py"))
 class Version:
     tree: Path
     interpreter: str
+    commit: str = ""
 
     def python(self, *arguments: str) -> list[str]:
         """A command line that imports this version, whatever the current folder is."""
@@ -32,6 +34,11 @@ class Version:
     def page(self, name: str) -> str:
         """The text of a file, or nothing if this version lacks it."""
         return (self.tree / name).read_text() if (self.tree / name).exists() else ""
+
+    @property
+    def is_current(self) -> bool:
+        """True if today's code accepts this release's running hosts, because no version has followed it."""
+        return self.commit != PROMISED and f'VERSION = "{VERSION}"' in self.page("componentbase/version.py")
 
     def python_names(self) -> list[str]:
         """The names that its manual shows, and those that a program needs to use them."""

@@ -36,7 +36,11 @@ RELEASES = (
     "cf0b0b43",
     "7f042231",
     "85d997a7",
+    "0e119518",
 )
+"""The commit of each release, oldest first. The data that any of them has stored must still open."""
+PROMISED = "0e119518"
+"""Release 0.9.0. What its manual shows must work, or have an upgrade step in the changelog."""
 NOBODY = 65534
 PREFIX = "needs "
 

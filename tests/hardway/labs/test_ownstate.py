@@ -57,9 +57,7 @@ def contents(root: Path) -> dict[Path, bytes]:
 
 
 @pytest.mark.needs("root", "containerd")
-@pytest.mark.parametrize(
-    "words", ["hosts", "folder", "03", "certificates", "check 05", "run 02", "run chaos"]
-)
+@pytest.mark.parametrize("words", ["hosts", "folder", "03", "join", "check 05", "run 02", "run chaos"])
 def test_a_cluster_of_up_is_refused_and_stays(
     states: Path, capsys: pytest.CaptureFixture[str], words: str
 ) -> None:

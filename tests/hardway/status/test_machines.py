@@ -1,4 +1,4 @@
-"""`status` and `why` on scripted machines print what `tests/released/recordings/machines.yaml` has."""
+"""`status` and `why` on scripted machines print what `recordings/machines.yaml` has."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ import pytest
 from deploy.machines import plan
 from kubeclient.resources import NODES
 from tests.hardway.status.machines import RunningMachines
+from tests.hardway.status.recording import Recording, result_of
 from tests.hardway.why import cluster
-from tests.released.recording import Recording, result_of
 
 pytestmark = pytest.mark.medium
 

@@ -1,6 +1,6 @@
-"""`status`, `why`, `lab check` and `bare check` print on real hosts what they printed in 0.8.0.
+"""`status`, `why`, `lab check` and `bare check` print on real hosts what `recordings/` has.
 
-The recording of machines needs no cluster, so `tests/hardway/status/test_machines.py` compares it.
+The recording of machines needs no cluster, so `test_machines.py` compares it.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from deploy.topology import TOPOLOGIES
 from hardway.labs import executor, onehour, solo, text
 from tests.bare.hosts import Hosts
 from tests.e2e.cluster import Cluster, run
-from tests.released.recording import HARDWAY, Recording
+from tests.hardway.status.recording import HARDWAY, Recording
 from tests.support.ports import free_port
 
 pytestmark = [pytest.mark.needs("root", "containerd", "kubectl", "etcdctl"), pytest.mark.timeout(1800)]
@@ -48,6 +48,7 @@ def cluster(folder: Path) -> Iterator[Cluster]:
         made.hardway("clean")
 
 
+@pytest.mark.chaos
 def test_simulated_hosts(cluster: Cluster) -> None:
     cluster.hardway("up", timeout=600)
     recording = Recording("simulated", ["--topology", str(cluster.topology), "--state", str(cluster.state)])
@@ -85,6 +86,7 @@ def test_simulated_hosts(cluster: Cluster) -> None:
     recording.compare()
 
 
+@pytest.mark.labs
 def test_the_host_of_lab_00(folder: Path) -> None:
     state = State(solo.CLUSTER, folder / "state")
     program = [*HARDWAY, "--state", str(state.root)]
@@ -116,6 +118,7 @@ def test_the_host_of_lab_00(folder: Path) -> None:
     recording.compare()
 
 
+@pytest.mark.labs
 def test_the_checks_of_labs_06_and_07(folder: Path) -> None:
     document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
     document |= {"outside": f"127.0.0.1:{free_port()}", "localRegistry": "none"}
@@ -141,6 +144,7 @@ def test_the_checks_of_labs_06_and_07(folder: Path) -> None:
     recording.compare()
 
 
+@pytest.mark.bare
 def test_bare_hosts(folder: Path) -> None:
     hosts = Hosts(State("bare-recorded", folder / "state"), HARDWAY)
     recording = Recording("bare", ["--name", hosts.state.name, "--state", str(hosts.state.root)])
