@@ -57,7 +57,7 @@ from apiserver.rest.proxy import BackendProxy
 from apiserver.rest.resources import Resources, VerbHandlers
 from apiserver.rest.tokenrequest import TokenRequests
 from apiserver.rest.verbs import Verbs
-from apiserver.storage import renamed, transform
+from apiserver.storage import migration, transform
 from apiserver.storage.cacher import Cacher
 from apiserver.storage.compactor import compact_forever
 from apiserver.storage.etcd import EtcdStore
@@ -95,7 +95,7 @@ class Server:
         self.store = store
         served = served_kinds(options.turned_off(values.runtime_config))
         self.scheme = Scheme(served)  # a copy, because custom resources are added and removed
-        self.cacher = Cacher(store, self.scheme)
+        self.cacher = Cacher(store, self.scheme, is_read_only=values.read_only)
         self.watches = Watches(values.min_request_timeout)
         self.hooks = readonly.NoWebhooks() if values.read_only else WebhookConnections()
         self.settings = Settings(event_ttl=int(values.event_ttl), trace_objects=values.trace_objects)
@@ -293,7 +293,7 @@ class Server:
         linux.release_free_memory()
 
     def _jobs(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
-        yield "cacher", self._run_cacher()
+        yield "cacher", self.cacher.run()
         yield "custom-resources", self.custom_resources.run()
         yield "reloader", self.reloader.run()
         yield "oidc-discovery", self.access.discover_issuers()
@@ -311,12 +311,6 @@ class Server:
             yield "token-last-uses", self.access.last_uses.run()
         if isinstance(self.store, EtcdStore) and self.values.etcd_compaction_interval:
             yield "compactor", compact_forever(self.store, self.values.etcd_compaction_interval, self._forget)
-
-    async def _run_cacher(self) -> None:
-        """Objects get their new keys before the first list, so that no client finds them missing."""
-        if isinstance(self.store, EtcdStore) and not self.values.read_only:
-            await renamed.copy_all(self.store)
-        await self.cacher.run()
 
     @contextlib.asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
@@ -336,7 +330,7 @@ class Server:
 def key_transformer(transformers: transform.Transformers) -> Any:
     """Returns a function that finds the encryption for a storage key, by the kind of its object."""
     by_prefix = {kind.storage_prefix: transformers.of(kind.group_resource) for kind in reversed(list(SCHEME))}
-    by_prefix |= {old: by_prefix[new] for old, new in renamed.PREFIXES.items()}
+    by_prefix[migration.OLD_CLASSES] = by_prefix[migration.CLASSES]
     custom: dict[str, transform.Transformer] = {}
 
     def of(key: str) -> transform.Transformer:
@@ -414,7 +408,7 @@ async def _serve(server: Server, values: Values, context: ssl.SSLContext) -> Non
             server.watches.stopping = True
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(CLOSE_TIMEOUT):
-                    if not values.read_only:
+                    if server.cacher.ready.is_set() and not values.read_only:  # it may have joined
                         await server.bootstrap.leave()
             await asyncio.sleep(values.shutdown_delay_duration)
             server.watches.stop()

@@ -72,16 +72,8 @@ def _frozen(new: Mapping[str, Any], old: Mapping[str, Any], *names: str) -> Iter
     if not new.get("immutable"):
         yield field.forbidden("immutable", detail)
     for name in names:
-        if _content(new, name) != _content(old, name):
+        if (new.get(name) or {}) != (old.get(name) or {}):
             yield field.forbidden(name, detail)
-
-
-def _content(obj: Mapping[str, Any], name: str) -> Mapping[str, Any]:
-    """A map of data. Base64 is decoded, because earlier versions stored it as it was sent."""
-    found = obj.get(name) or {}
-    if name == "data" and obj.get("kind") != "Secret":
-        return found
-    return {key: base64.b64decode(value) for key, value in found.items()}
 
 
 def _validate_config_map_update(new: Object, old: Object) -> Iterator[Cause]:

@@ -19,6 +19,7 @@ Invariants:
 - Every served cache has all changes up to `revision`. A cache whose objects a webhook must convert may be
   further behind (`revision_of`).
 - `revision` falls only if etcd was restored (restores.py), and then `restores` rises.
+- A list of all keys converts what earlier releases stored (migration.py).
 - A value that cannot be read is noted in its cache, and stops nothing else.
 
 Upstream: `storage/cacher/cacher.go`. It has one cacher and one watch for each resource; we have one for all.
@@ -45,9 +46,11 @@ from apiserver.storage.interface import (
     Page,
     StorageError,
     Store,
+    Stored,
     Unavailable,
     Undecodable,
 )
+from apiserver.storage.migration import Migration
 from apiserver.storage.restores import Restored, RestoreDetector, describe_fall
 from apiserver.storage.revisions import RevisionQueries
 from apiserver.storage.watchcache import Entry, ResourceCache
@@ -85,7 +88,7 @@ class FilledCache(NamedTuple):
 class Cacher:
     """The caches of all resources. `run` keeps them current."""
 
-    def __init__(self, store: Store, kinds: Iterable[Kind]) -> None:
+    def __init__(self, store: Store, kinds: Iterable[Kind], *, is_read_only: bool = False) -> None:
         self.revision = 0
         self.ready = asyncio.Event()  # set after the first list
         self.watching = (
@@ -94,6 +97,7 @@ class Cacher:
         self.restores = 0  # revisions can be compared only while this count stays the same
         self.revisions = RevisionQueries(store)
         self._store = store
+        self._is_read_only = is_read_only
         self._state = _State.NEEDS_LIST
         self._restore_detector = RestoreDetector(store)
         self._has_lost_history = False  # from the first sign of a restore until the next list
@@ -175,7 +179,7 @@ class Cacher:
     # Following etcd.
 
     async def run(self) -> None:
-        """Keep the caches current, until cancelled."""
+        """Keep the caches current, until cancelled. Raises NewerFormat in an ExceptionGroup."""
         async with asyncio.TaskGroup() as tasks:
             self._tasks = tasks
             tasks.create_task(self.revisions.run(), name="revision-queries")
@@ -266,16 +270,23 @@ class Cacher:
     async def _list_all_kinds(self) -> tuple[dict[ResourceCache, _NextContent], int, RestoreDetector]:
         """The next content of today's caches, its revision, and a detector that has seen it."""
         contents = {cache: _NextContent(kind, cache) for kind, cache in self.all_caches()}
+
+        def add(stored: Stored) -> None:
+            versions, key = self._find_caches(stored.key)
+            for _, cache in versions:
+                if cache in contents:
+                    contents[cache].add_item(Item(key, stored.value, stored.revision, stored.fault))
+
         revision = 0
         detector = RestoreDetector(self._store)
+        migration = Migration()
         async for page in self._read_pages(PREFIX):
             revision = page.revision
             detector.note_page(page)
             for stored in page.items:
-                versions, key = self._find_caches(stored.key)
-                for _, cache in versions:
-                    if cache in contents:
-                        contents[cache].add_item(Item(key, stored.value, stored.revision, stored.fault))
+                add(migration.convert(stored))
+        for stored in await migration.finish(self._store, is_read_only=self._is_read_only):
+            add(stored)
         return contents, revision, detector
 
     def _forget_lost_history(self, revision: int) -> None:

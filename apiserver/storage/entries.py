@@ -16,7 +16,7 @@ from functools import lru_cache
 from apimachinery.objects import Object
 from apimachinery.schema.decode import decode, definition_of
 from apimachinery.scheme import Kind
-from apiserver.storage import codec, repairs, upstream
+from apiserver.storage import codec, upstream
 from apiserver.storage.interface import PREFIX, Stored
 from apiserver.storage.watchcache import NO_LABELS, Entry
 
@@ -39,7 +39,6 @@ def _decode_in_storage_version(kind: Kind, value: bytes, revision: int) -> Objec
     obj = codec.from_storage(value, revision)
     if obj.get("apiVersion") in kind.unstored_versions:  # so another program has written it
         return upstream.read(kind, value, revision)
-    repairs.fit_to_schema(kind, obj)
     return obj
 
 

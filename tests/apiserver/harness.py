@@ -85,6 +85,11 @@ class Harness:
             assert isinstance(self.store, EtcdStore)
             await self.store.compact(await self.store.current_revision())
 
+    async def list_again(self) -> None:
+        """Let the server read the whole storage, as it does at its start."""
+        self.server.cacher.list_again()
+        await self.server.cacher.watching.wait()
+
     async def write_elsewhere(self) -> None:
         """Write a key that does not belong to Kubernetes, as another client of etcd would."""
         if isinstance(self.store, MemoryStore):

@@ -65,6 +65,7 @@ def test_malformed_fields_of_an_earlier_release_are_left_out() -> None:
         )
         stored = with_metadata(stored, uid="1", finalizers=["example.com/a"])
         await api.store.create(f"{interface.PREFIX}{V2.resource}/default/x", codec.to_storage(stored))
+        await api.list_again()
         for kind in (V1, V2):
             url = f"/apis/{kind.api_version}/namespaces/default/{kind.resource}"
             response = await api.call("GET", url, headers={"accept": "application/vnd.kubernetes.protobuf"})

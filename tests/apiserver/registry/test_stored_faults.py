@@ -29,6 +29,7 @@ async def store_with_fault(api: Harness, path: str, key: str, valid: Object, fau
     created = await api.ok("POST", path, {"metadata": HELD, **valid})
     value = codec.to_storage(merge.apply(created, fault))
     await api.store.update(PREFIX + key, value, int(created["metadata"]["resourceVersion"]))
+    await api.list_again()
 
 
 @pytest.mark.parametrize(

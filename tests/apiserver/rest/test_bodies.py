@@ -57,6 +57,7 @@ def test_base64_is_stored_without_line_ends() -> None:
         metadata = {"name": "old", "namespace": "default", "uid": "u"}
         old = {**made, "metadata": metadata, "immutable": True, "data": {"k": "YWJj\n"}}
         await api.store.create(f"{PREFIX}secrets/default/old", codec.to_storage(old))
+        await api.list_again()
         headers = {"content-type": MERGE}
         await api.ok("PATCH", f"{SECRETS}/old", {"metadata": {"labels": {"a": "b"}}}, headers=headers)
         await api.fails(422, "Invalid", "PATCH", f"{SECRETS}/old", {"data": {"k": "eHl6"}}, headers=headers)

@@ -1,11 +1,10 @@
-"""Values in the forms of the real server, and keys of released versions.
+"""Values in the forms of the real server.
 
 tests/real/test_backups.py does the same with what the real server wrote.
 """
 
 from __future__ import annotations
 
-import asyncio
 import base64
 
 import orjson
@@ -15,13 +14,10 @@ from apimachinery.objects import Object
 from apimachinery.protobuf import wire
 from apimachinery.protobuf.envelope import UnknownKind
 from apiserver import encryptionconfig
-from apiserver.app import key_transformer
 from apiserver.kinds import SCHEME
 from apiserver.request import protobuf
-from apiserver.storage import codec, renamed, transform
+from apiserver.storage import codec, transform
 from apiserver.storage.entries import decode_stored
-from apiserver.storage.interface import Stored, Undecodable
-from tests.apiserver.storage.memory import MemoryStore
 
 KINDS = {kind.kind: kind for kind in SCHEME if kind.version == "v1"}
 
@@ -103,48 +99,6 @@ def test_every_entry_and_every_key_of_a_name_may_read() -> None:
     )
     both = encryptionconfig.from_configuration({"resources": [encrypted("secrets", b"n"), old]})
     assert both.of("secrets").from_storage("/k", sealed) == b"plain"
-
-
-def test_ingress_classes_get_the_key_of_kubernetes() -> None:
-    old = "/registry/ingressclass/"
-    new = "/registry/ingressclasses/"
-
-    async def upgrade() -> dict[str, bytes]:
-        store = MemoryStore()
-        first = {name: await store.create(old + name, b"1") for name in ("deleted", "changed", "kept")}
-        await asyncio.gather(renamed.copy_all(store), renamed.copy_all(store))
-        copy, _ = await store.get(new + "deleted")
-        assert copy is not None
-        await store.delete(copy.key, copy.revision)
-        await store.update(old + "changed", b"2", first["changed"].revision)  # by the last old server
-        await renamed.copy_all(store)
-        assert len((await store.list(old)).items) == 3
-        return {item.key.removeprefix(new): item.value for item in (await store.list(new)).items}
-
-    assert asyncio.run(upgrade()) == {"changed": b"2", "kept": b"1"}
-    of_key = key_transformer(encryptionconfig.from_configuration({"resources": [encrypted("*.*", b"k")]}))
-    assert of_key("/registry/ingressclass/a") is of_key("/registry/ingressclasses/a")
-
-
-def test_a_copy_whose_key_is_lost_does_not_hold_up_the_start() -> None:
-    attempts = []
-
-    class KeyLost(MemoryStore):
-        async def get(self, key: str) -> tuple[Stored | None, int]:
-            if not key.startswith("/registry/ingressclasses/"):
-                return await super().get(key)
-            assert not attempts, "another attempt cannot help"
-            attempts.append(key)
-            raise Undecodable(key)
-
-    async def start() -> None:
-        store = KeyLost()
-        await store.create("/registry/ingressclass/a", b"1")
-        await renamed.copy_all(store)
-        marker, _ = await store.get("/registry/ingressclass_copied")
-        assert attempts and marker is None
-
-    asyncio.run(start())
 
 
 def test_a_value_of_an_older_key_with_the_same_name_is_stale() -> None:
