@@ -15,9 +15,7 @@
     registry.tar         the storage of the local registry
     SHA256SUMS           checksums in the format of `sha256sum`
 
-Format 4 lacks shared.tar, pulls.json and private images. Format 3 also lacks pki.json, topology.yaml and
-files/. It has keys.json, with the signing keys that the controllers' flags refer to. Format 2 also lacks
-keys.json and hostpaths/. Format 1 has only about.json, the keys and the snapshot, which has its own checksum.
+`migration.py` describes the earlier formats.
 """
 
 from __future__ import annotations

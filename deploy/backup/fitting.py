@@ -93,8 +93,6 @@ def fitted(content: Content, topology: Topology) -> Restoration:
     etcd.change_objects(content.snapshot, placement.changed, keyring)
     registry = "" if topology.on_machines else topology.local_registry_name or ""
     gone = [*placement.gone, *plan.losses(content.about, stored, registry)]
-    if content.about.format < 3 and (closed := keyring.unreadable(values)):  # later formats list them
-        gone.append(f"a key that opens {volumes.format_names(closed)}")
     registries = plan.former_registries(content.about, stored, registry)
     return Restoration(content, topology, original, stored, renamed, placement, saved, gone, registries)
 

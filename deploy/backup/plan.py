@@ -98,7 +98,7 @@ def former_registries(about: About, stored: Mapping[str, Object], registry: str)
     repositories = {_repository(name) for name in about.pushed}
     used = (
         name
-        for name in _images(_pods(stored))
+        for name in images_of_pods(stored)
         if name.startswith("localhost:") and _repository(name) in repositories
     )
     return sorted({name.partition("/")[0] for name in (*about.pushed, *used)} - {registry})
@@ -108,15 +108,15 @@ def _repository(image: str) -> str:
     return re.split("[:@]", image.partition("/")[2])[0]
 
 
-def _pods(stored: Mapping[str, Object]) -> list[Object]:
-    pods = [each for key, each in stored.items() if key.startswith(STORED_PODS)]
-    return [pod for pod in pods if pod["metadata"].get("namespace") != SYSTEM]
-
-
-def _images(pods: Sequence[Object]) -> set[str]:
-    kinds = ("initContainers", "containers")
+def images_of_pods(stored: Mapping[str, Object]) -> set[str]:
+    """Return the full names of the images that the pods outside kube-system use."""
+    pods = (each for key, each in stored.items() if key.startswith(STORED_PODS))
     return {
-        full_name(each["image"]) for pod in pods for kind in kinds for each in o.spec(pod).get(kind) or ()
+        full_name(each["image"])
+        for pod in pods
+        if pod["metadata"].get("namespace") != SYSTEM
+        for kind in ("initContainers", "containers")
+        for each in o.spec(pod).get(kind) or ()
     }
 
 
@@ -125,22 +125,17 @@ def losses(about: About, stored: Mapping[str, Object], registry: str) -> Iterato
 
     `registry` is the name of the new cluster's local registry, if it has one.
     """
-    pods = _pods(stored)
     yield from about.lacks
-    if about.format < 3 or VOLUMES in about.without:
-        yield from _other_volumes(stored)
-    if about.format == 1:
-        used = _images(pods)
-        yield "loaded and pushed images" + (f"; pods use {format_names(used)}" if used else "")
-        yield "add-ons from `hardway addons add`: their objects will be removed unless you add them again"
+    if VOLUMES in about.without:
+        yield from other_volumes(stored)
     if about.loaded and IMAGES in about.without:
         yield f"loaded images: {format_names(about.loaded)}"
     if about.pushed and (IMAGES in about.without or not registry):
         yield f"pushed images: {format_names(about.pushed)}"
 
 
-def _other_volumes(stored: Mapping[str, Object]) -> Iterator[str]:
-    """Describe the volumes whose data is lost when a backup has no hostPath data or list of omissions."""
+def other_volumes(stored: Mapping[str, Object]) -> Iterator[str]:
+    """Describe the volumes whose data is lost when a backup has no hostPath data."""
     found = volumes.find(stored)
     for volume in found:
         if volume.persistent is None or volume.is_provisioned:

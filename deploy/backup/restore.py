@@ -9,7 +9,7 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 
 from apimachinery import strictpath
-from deploy.backup import archive, building, fitting, images
+from deploy.backup import archive, building, fitting, images, migration
 from deploy.backup.archive import BackupError, Content
 from deploy.inventory import objects, replacement
 from deploy.inventory.folders import Inventory
@@ -26,7 +26,7 @@ class ClusterExists(BackupError):
 
 @contextlib.contextmanager
 def unpacked(file: Path, state: State) -> Iterator[Content]:
-    """Unpack and verify a backup in a scratch folder inside the state folder.
+    """Unpack, verify and convert a backup in a scratch folder inside the state folder.
 
     Raises BackupError or OSError.
     """
@@ -38,7 +38,7 @@ def unpacked(file: Path, state: State) -> Iterator[Content]:
     scratch.mkdir(mode=0o700)
     finished = False
     try:
-        yield archive.read(file, scratch)
+        yield migration.converted(archive.read(file, scratch))
         finished = True
     except OSError as error:
         if strictpath.exists(scratch / losses.READY):

@@ -33,7 +33,7 @@ def encoded(file: Path) -> bytes:
 
 
 def with_addresses(document: Document, addresses: Mapping[str, str]) -> Document:
-    """Return the topology with a backup's network settings. Formats before 4 store no other settings."""
+    """Return the topology with the network settings of a backup that has no topology of its own."""
     network = dict(document["network"])
     for name in ("pods", "services", "clusterDNS", "clusterDomain"):
         network[name] = addresses.get(name, network[name])

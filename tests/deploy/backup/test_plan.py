@@ -6,7 +6,7 @@ import pytest
 
 from apimachinery.objects import Object
 from deploy.backup import plan
-from deploy.backup.archive import About
+from deploy.backup.archive import FORMAT, About
 from tests.deploy.backup.objects import volume
 
 
@@ -42,9 +42,8 @@ def test_data_outside_of_the_default_class_is_listed() -> None:
         }
         objects[f"{plan.STORED_PODS}{namespace}/p"] = {"metadata": {"namespace": namespace}, "spec": spec}
     assert plan.place(objects, {}, ["w1"]) == plan.Placement({"w1": "w1"})
-    assert list(
-        plan.losses(About(2, "lab", {}, pushed=["localhost:5000/a:1"]), objects, "localhost:5001")
-    ) == [
+    about = About(FORMAT, "lab", {}, ["volumes"], pushed=["localhost:5000/a:1"])
+    assert list(plan.losses(about, objects, "localhost:5001")) == [
         "claim default/of-pvc-a: its data in /mnt/disk, which does not belong to the default class",
         "what pods wrote to a hostPath: /default",
     ]
@@ -53,7 +52,10 @@ def test_data_outside_of_the_default_class_is_listed() -> None:
 def test_pods_still_find_pushed_images_under_the_old_port() -> None:
     images = ("localhost:4000/a:2", "localhost:3000/other:1", "example.org/a:1")
     pod = {"metadata": {}, "spec": {"containers": [{"image": each} for each in images]}}
-    about, objects = About(2, "lab", {}, pushed=["localhost:5000/a:1"]), {f"{plan.STORED_PODS}default/p": pod}
+    about, objects = (
+        About(FORMAT, "lab", {}, pushed=["localhost:5000/a:1"]),
+        {f"{plan.STORED_PODS}default/p": pod},
+    )
     assert plan.former_registries(about, objects, "localhost:5001") == ["localhost:4000", "localhost:5000"]
     assert plan.former_registries(about, {}, "localhost:5000") == []
     assert plan.former_registries(about, objects, "") == []
@@ -77,38 +79,30 @@ def test_a_renamed_worker_gets_its_own_volumes_whatever_its_load() -> None:
     assert found.moves == ["The volumes of old are now on new."]
 
 
-def with_image(image: str, namespace: str = "default") -> dict[str, Object]:
-    pod = {"metadata": {"namespace": namespace}, "spec": {"initContainers": [{"image": image}]}}
-    return {f"{plan.STORED_PODS}{namespace}/{image}": pod, f"/registry/other/{image}": pod | {"metadata": {}}}
-
-
 CSI = {"metadata": {"name": "disk"}, "spec": {"csi": {"driver": "disks"}}}
 AGENT = {"metadata": {"namespace": "a"}, "spec": {"volumes": [{"hostPath": {"path": "/only-read"}}]}}
-ADD_ONS = "add-ons from `hardway addons add`: their objects will be removed unless you add them again"
 OF_THE_DRIVER = "volume disk: its data, unless the driver disks still has it"
 
 
 @pytest.mark.parametrize(
     ("about", "objects", "lines"),
     [
-        (About(4, "lab", {}, loaded=["a"], pushed=["b"], lacks=["a key"]), stored(CSI), ["a key"]),
-        (About(3, "lab", {}), stored(CSI), []),
-        (About(2, "lab", {}), stored(CSI, volume("pvc-a", "w0")), [OF_THE_DRIVER]),
-        (About(4, "lab", {}, ["volumes"]), stored(CSI) | {f"{plan.STORED_PODS}a/a": AGENT}, [OF_THE_DRIVER]),
-        (About(4, "lab", {}, ["images"]), {}, []),
-        (About(4, "lab", {}, ["images"], ["a"], ["b"]), {}, ["loaded images: a", "pushed images: b"]),
-        (About(1, "lab", {}), with_image("dns", "kube-system"), ["loaded and pushed images", ADD_ONS]),
+        (About(FORMAT, "lab", {}, loaded=["a"], pushed=["b"], lacks=["a key"]), stored(CSI), ["a key"]),
+        (About(FORMAT, "lab", {}), stored(CSI), []),
+        (About(FORMAT, "lab", {}, ["volumes"]), stored(CSI, volume("pvc-a", "w0")), [OF_THE_DRIVER]),
         (
-            About(1, "lab", {}),
-            with_image("a.example/b:1"),
-            ["loaded and pushed images; pods use a.example/b:1", ADD_ONS],
+            About(FORMAT, "lab", {}, ["volumes"]),
+            stored(CSI) | {f"{plan.STORED_PODS}a/a": AGENT},
+            [OF_THE_DRIVER],
         ),
+        (About(FORMAT, "lab", {}, ["images"]), {}, []),
+        (About(FORMAT, "lab", {}, ["images"], ["a"], ["b"]), {}, ["loaded images: a", "pushed images: b"]),
     ],
 )
-def test_the_losses_of_each_format(about: About, objects: dict[str, Object], lines: list[str]) -> None:
+def test_the_losses_of_a_restore(about: About, objects: dict[str, Object], lines: list[str]) -> None:
     assert list(plan.losses(about, objects, "localhost:5000")) == lines
 
 
 def test_a_backup_without_images_needs_no_former_registry() -> None:
-    about = About(4, "lab", {}, ["images"], pushed=["localhost:4000/a:1"])
+    about = About(FORMAT, "lab", {}, ["images"], pushed=["localhost:4000/a:1"])
     assert plan.former_registries(about, {}, "localhost:5000") == []
