@@ -324,7 +324,7 @@ def policy_agent(topology: Topology, host: Host) -> PolicyAgentUnit:
     """Return the name and metrics port of the unit that enforces NetworkPolicies on a node."""
     if topology.change_of(host, "kubeproxy").exec is not None:
         return PolicyAgentUnit(NETWORK_POLICY, wellknown.POLICY_METRICS_PORT)
-    if not topology.network.has_proxy:  # the agent runs alone, under its unit name from earlier releases
+    if not topology.network.has_proxy:  # the agent runs alone, in the unit that it usually shares
         return PolicyAgentUnit("kubeproxy", wellknown.POLICY_METRICS_PORT)
     return PolicyAgentUnit("kubeproxy", wellknown.PROXY_METRICS_PORT)
 

@@ -14,7 +14,7 @@ NUMBERS = frozenset({"RESTARTS", "COUNT", "TERM", "REVISION", "OBJECTS", "HOSTS"
 KEYS = {
     "FOR": "uptime",
     "SIZE / PROBLEM": "size",
-    "PROBLEM": "trouble",  # keeps the JSON key of earlier releases
+    "PROBLEM": "trouble",
     "PODS' RANGE": "podCIDR",
     "PODS": "phase",
     "ADD-ON": "name",

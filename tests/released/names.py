@@ -12,6 +12,7 @@ import pkgutil
 import re
 import sys
 import typing
+import warnings
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -22,10 +23,15 @@ CALL = re.compile(r"\b(\w+\.\w+)\(")
 
 
 def resolve(name: str) -> Any:
-    """The object of this name, or None. For a field of a dataclass it is the field."""
+    """The object of this name, or None. For a field of a dataclass it is the field.
+
+    A name that the version has deprecated counts as absent, because its manual only warns against it.
+    """
     try:
-        return pkgutil.resolve_name(name)
-    except (ImportError, AttributeError, ValueError):
+        with warnings.catch_warnings():
+            warnings.filterwarnings("error", ".* is deprecated: use ")
+            return pkgutil.resolve_name(name)
+    except (ImportError, AttributeError, ValueError, DeprecationWarning):
         owner, _, field = name.rpartition(".")
         return getattr(resolve(owner), "__dataclass_fields__", {}).get(field) if owner else None
 

@@ -63,6 +63,11 @@ def upgrade_steps() -> str:
     return "".join(re.findall(r"(?ms)^### Upgrade$(.*?)^##", later))
 
 
+def has_step(*names: str) -> bool:
+    """True if one line of the upgrade steps has all these names as code."""
+    return any(all(f"`{name}`" in line for name in names) for line in upgrade_steps().splitlines())
+
+
 def test_commands_keep_their_options(release: Version) -> None:
     assert lost(release, ".+", "-c", COMMANDS) == set()
 
@@ -76,8 +81,9 @@ def test_daemons_keep_their_flags(release: Version, daemon: str) -> None:
 
 def test_the_python_names_of_its_manual_stay(release: Version) -> None:
     names = release.python_names()
-    assert any(name.endswith(".State") for name in names), "the search has missed what faults need"
-    assert lost(release, ".+", NAMES_SCRIPT, "describe", *names) == set()
+    assert {"hardway.chaos.active.inject", "hardway.chaos.cluster.Cluster.open"} <= set(names)
+    gone = lost(release, ".+", NAMES_SCRIPT, "describe", *names)  # NAME, or NAME takes ARGUMENT [at POSITION]
+    assert [line for line in gone if not has_step(*line.split()[:3:2])] == []
 
 
 def test_its_recipe_for_a_controller_works(release: Version, tmp_path: Path) -> None:
@@ -93,7 +99,8 @@ def test_the_documented_members_of_the_test_api_stay(release: Version) -> None:
     documented = set(re.findall(r"\w+", manual)) | {""}
     exported = re.findall(r"import (\w+) as \1", release.page("hardway/testing/__init__.py"))
     gone = lost(release, ".+", "-c", NAMES, *exported)
-    assert [line for line in gone if line.split(" ")[1] in documented] == []
+    shown = [line for line in gone if line.split(" ")[1] in documented]
+    assert [line for line in shown if not has_step(*f"hardway.testing.{line}".split())] == []
 
 
 def test_documented_make_targets_stay(release: Version) -> None:
@@ -140,7 +147,7 @@ def test_the_modules_that_its_pages_and_units_run_stay(release: Version) -> None
     ours = {name for name in named if not name.startswith(("tests.", "pip", "pytest", "venv"))}
     assert "kubelet" in ours
     gone = sorted(name for name in ours if not _runs_as_main(name))
-    assert [name for name in gone if f"`python -m {name}`" not in upgrade_steps()] == []
+    assert [name for name in gone if not has_step(f"python -m {name}")] == []
 
 
 def test_its_units_keep_their_names(release: Version) -> None:
