@@ -216,7 +216,7 @@ def open_runtime(settings: Settings) -> tuple[Runtime, Settings]:
     if not endpoint.startswith(f"{EMBEDDED}:"):
         config, images = settings.config, settings.root / "image-volumes"
         return CriRuntime(endpoint, images, config.image_endpoint, config.runtime_timeout), settings
-    runtime = EmbeddedRuntime(*parse_endpoint(endpoint))
+    runtime = EmbeddedRuntime(*parse_endpoint(endpoint), node=settings.node_name)
     message = replace(settings, runtime_name=EMBEDDED, not_isolated=tuple(runtime.lacking()))
     return runtime, message
 

@@ -31,6 +31,7 @@ MANIFESTS = (MANIFEST, "application/vnd.docker.distribution.manifest.v2+json")
 LAYERS = re.compile(r"application/vnd\.(oci\.image\.layer|docker\.image\.rootfs)\..*tar([+.](gzip|zstd))?")
 NAME = "io.containerd.image.name"
 REF_NAME = "org.opencontainers.image.ref.name"
+NODES = "hardway.dev/nodes-v1"  # on the index of a loaded image: the only nodes that get it, with commas
 # An entry with one of these annotations describes another image: an attestation or a signature.
 ABOUT_ANOTHER = ("io.containerd.manifest.subject", "vnd.docker.reference.type")
 LARGEST_DOCUMENT = 32 << 20
@@ -65,6 +66,7 @@ class Image:
     """An image for this machine. `blobs` are its configuration and its layers, in this order.
 
     `pins` are the digests by which others know it: those of its index, if any, and of its manifest.
+    `nodes` is empty unless the user has loaded the image on some nodes only.
     """
 
     references: tuple[str, ...]
@@ -73,6 +75,7 @@ class Image:
     config: Mapping[str, Any]
     blobs: tuple[Blob, ...]
     pins: tuple[str, ...] = ()
+    nodes: frozenset[str] = frozenset()
 
     @property
     def digest(self) -> str:
@@ -223,7 +226,9 @@ def _other_platform(offered: Sequence[Platform], machine: Platform) -> OtherPlat
 def _of_index(files: Files, machine: Platform) -> list[Image]:
     """The images of a layout. Its index may list an image for each name, and a name for each platform."""
     by_name: dict[tuple[str, ...], list[Descriptor]] = {}
-    for entry in _runnable(_json(files, "index.json")):
+    index = _json(files, "index.json")
+    nodes = frozenset((index.get("annotations") or {}).get(NODES, "").split(",")) - {""}
+    for entry in _runnable(index):
         by_name.setdefault(_names(entry), []).append(entry)
     nameless = by_name.pop((), [])
     if any(entry.get("platform") for entry in nameless):
@@ -246,7 +251,7 @@ def _of_index(files: Files, machine: Platform) -> list[Image]:
             found[image.digest] = replace(image, references=(*earlier.references, *names), pins=pins)
     if misfit is not None and not found:
         raise misfit
-    return list(found.values())
+    return [replace(image, nodes=nodes) for image in found.values()]
 
 
 def _runnable(index: Mapping[str, Any]) -> list[Descriptor]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from apimachinery import atomicfile, strictpath
@@ -25,7 +25,9 @@ PARTS = ("docker/registry/v2/repositories", "docker/registry/v2/blobs")
 
 def loaded(state: State) -> list[str]:
     """Return the names of the images that were loaded into the cluster."""
-    return [name for archive in stored.current(state.images) for name in archive.references]
+    return list(
+        dict.fromkeys(name for archive in stored.current(state.images) for name in archive.references)
+    )
 
 
 def pushed(topology: Topology, state: State) -> list[str]:
@@ -77,11 +79,14 @@ def checks_pull_secrets(topology: Topology, node: str) -> bool:
     return not any(topology.change_of(host, "kubelet").exec for host in topology.nodes if host.name == node)
 
 
-def bring_back(content: Content, topology: Topology, directory: Path) -> list[str]:
+def bring_back(
+    content: Content, topology: Topology, directory: Path, renamed: Mapping[str, str]
+) -> list[str]:
     """Move a backup's images into the image folder, and return a line for each one that is left out.
 
     They replace existing images of the same name. A private image is restored only if every kubelet will read
     its pull record there, because it would otherwise be available to pods without the secret.
+    `renamed` maps the backup's workers to their new names.
     """
     are_ours = all(checks_pull_secrets(topology, host.name) for host in topology.nodes)
     is_safe = are_ours and not topology.on_machines
@@ -93,7 +98,10 @@ def bring_back(content: Content, topology: Topology, directory: Path) -> list[st
             if not is_safe and (name := _private_name(archive, content.pulls)):
                 gone.append(f"the image {name}: these nodes cannot restrict it, so they will pull it again")
             else:
-                stored.take_in(archive, directory, stored.time_after_all_archives(directory))
+                kept = stored.take_in(archive, directory, stored.time_after_all_archives(directory), renamed)
+                if not any(kept.is_for(host.name) for host in topology.nodes):
+                    nodes = ", ".join(sorted(kept.nodes))
+                    gone.append(f"the image {kept.references[0]}: it was loaded only on {nodes}")
             archive.unlink()  # so that only one extra image needs disk space at a time
         stored.untag_replaced(directory)
     return gone

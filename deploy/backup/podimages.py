@@ -100,7 +100,8 @@ class PodImages:
     ) -> None:
         self._topology, self._state, self._nodes = topology, state, hosts
         self._writer, self._scratch = writer, scratch
-        self._loaded = [(archive, stored.identities(archive)) for archive in stored.current(state.images)]
+        self._loaded = stored.current(state.images)
+        self._identities = {archive.path: stored.identities(archive) for archive in self._loaded}
         self._saved: dict[str, str] = {}  # the IDs of the pulled images that are in the backup, by name
         self._proofs: dict[str, pullrecords.Record] = {}  # for those images, by ID
         self._restored = pullrecords.read_all(state.images / pullrecords.DIRECTORY)
@@ -135,7 +136,7 @@ class PodImages:
             except (Silent, HostDown) as error:
                 self._lack(str(use.named), f"it cannot be read on {node.host} ({error})")
                 return
-        if self._keep_loaded(use):
+        if self._keep_loaded(use, node.host):
             self._keep_proofs_of_restored(use, pod)
             return
         if image := self._pulled_by_embedded(use, node):  # it reports the digest of the configuration
@@ -163,9 +164,10 @@ class PodImages:
         same = [image for image in found if use.digest in (image.id, image.digest, *image.pins)]
         return min(same, key=lambda image: str(use.named) not in image.references, default=None)
 
-    def _keep_loaded(self, use: _Use) -> bool:
+    def _keep_loaded(self, use: _Use, node: str) -> bool:
         """Return True if the container runs a loaded image, and pin it if its tag has moved."""
-        running = [archive for archive, identities in self._loaded if use.digest in identities]
+        there = stored.on_node(self._loaded, node)
+        running = [archive for archive in there if use.digest in self._identities[archive.path]]
         pins = [parse(pin) for archive in running for pin in archive.pinned]
         own = [pin.digest for pin in pins if pin.name == use.named.name]
         if own and not any(str(use.named) in archive.references for archive in running):
@@ -212,7 +214,9 @@ class PodImages:
                 self._add_proofs(image_id, _record_on(self._nodes[o.spec(pod)["nodeName"]], image_id))
 
     def _identities_of(self, digest: str) -> set[str]:
-        return {each for _, identities in self._loaded if digest in identities for each in identities}
+        return {
+            each for identities in self._identities.values() if digest in identities for each in identities
+        }
 
     def _add_proofs(self, image_id: str, record: pullrecords.Record) -> None:
         self._proofs[image_id] = pullrecords.merged(self._proofs.get(image_id, {}), record)

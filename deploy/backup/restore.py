@@ -80,7 +80,7 @@ def into_local_cluster(
         building.build(made, new)
         record(new.root)
         images.share(state.images, new.images)
-        made.gone.extend(images.bring_back(content, made.topology, new.images))
+        made.gone.extend(images.bring_back(content, made.topology, new.images, made.renamed))
         with stop_old() if exists and stop_old else contextlib.nullcontext():
             state.refuse_running()
             old = replacement.commit(state, new.root)

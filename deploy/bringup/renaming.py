@@ -18,6 +18,7 @@ from deploy.bringup import drain, journal, podnetwork
 from deploy.bringup.handover import VOLUMES, Handover
 from deploy.bringup.journal import Move
 from deploy.hosts.edits import SET_ASIDE, Edits
+from deploy.images.stored import rename_node
 from deploy.inventory import objects, volumes
 from deploy.inventory.folders import former_workers
 from deploy.plan import folder
@@ -93,6 +94,7 @@ def rename_folders(topology: Topology, applied: Topology, state: State, say: Cal
             )
         if strictpath.is_dir(keys) and not strictpath.exists(keys.with_name(new_name)):
             keys.rename(keys.with_name(new_name))
+        rename_node(state.images, name, new_name)
         base.rename(state.host(new_name))
         atomicfile.sync_folder_if_possible(base.parent)
         say(f"{new_name}: took over the files of {name}")

@@ -171,13 +171,13 @@ class SubstituteRegistry:
     def _archived(self, repository: str, tag: str) -> Path | None:
         """Return the cluster's archive of an image: a build of our daemons, or one that the user has loaded.
 
-        A substitute image must not replace a loaded image.
+        A substitute image must not replace a loaded image. One for some nodes only is never served.
         """
         if repository in BUILDS:
             return standard.find_build(self._sources.loaded, BUILDS[repository], tag)
         name = substitutes.full_name(repository, tag)
         newest_first = reversed(stored.archives(self._sources.loaded))
-        return next((each.path for each in newest_first if name in each.references), None)
+        return next((each.path for each in newest_first if name in each.references and not each.nodes), None)
 
     async def _built(self, repository: str) -> Path:
         """Wait for a repository's shared build, which continues if the caller is cancelled.

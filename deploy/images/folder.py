@@ -123,7 +123,7 @@ def base_archive(plan: Plan, directory: Path, scratch: Path, say: Callable[[str]
     Only substitute images can be built.
     """
     name, reference = plan.base, full_name(plan.base)
-    for archive in stored.current(directory):
+    for archive in reversed(stored.current(directory)):  # nodes can have different versions of a tag
         if reference in archive.references:
             return archive.path
     public = reference.removeprefix("docker.io/").replace("hardway.internal/", "hardway/", 1)

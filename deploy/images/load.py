@@ -1,4 +1,4 @@
-"""`hardway load`: copies images from an archive, a folder or a container tool to every worker."""
+"""`hardway load`: copies images from an archive, a folder or a container tool to the workers."""
 
 from __future__ import annotations
 
@@ -56,11 +56,13 @@ def also_called(image: Image, asked: str) -> Image:
 
 
 class Loader:
-    """Loads images into one cluster, whose archives are in `directory`."""
+    """Loads images into one cluster, whose archives are in `directory`. `only` limits them to some nodes."""
 
-    def __init__(self, directory: Path, workers: Workers, *, timeout: float = TIMEOUT) -> None:
+    def __init__(
+        self, directory: Path, workers: Workers, *, only: Collection[str] = (), timeout: float = TIMEOUT
+    ) -> None:
         self._directory, self._workers = directory, workers
-        self._timeout = timeout
+        self._only, self._timeout = frozenset(only), timeout
         self._progress = Progress(Reporter())
 
     def run_command(self, arguments: argparse.Namespace, *, any_tag: bool = False) -> int:
@@ -138,14 +140,15 @@ class Loader:
         deliveries: list[Delivery] = []
         try:
             with self._read(source, plan, count) as images:
-                found = named(images, name)
+                found = [replace(image, nodes=self._only) for image in named(images, name)]
                 if plan is None and sources.is_name(source):
                     found = [also_called(image, source) for image in found]
                 for layer in (each for image in found for each in image.layers if self._workers.embedded):
                     layers.check_kind(layer.descriptor["mediaType"])
                 archives = [stored.keep(image, self._directory, count) for image in found]
             for archive in archives:
-                deliveries.append(Delivery(archive, self._patient_workers(), self._progress))
+                receivers = [each for each in self._patient_workers() if archive.is_for(each.worker.host)]
+                deliveries.append(Delivery(archive, receivers, self._progress))
                 self._deliver(deliveries[-1])
         except BaseException:
             # Keep archives that reached a worker, because pods may be running them and a backup needs them.
@@ -158,10 +161,11 @@ class Loader:
         return [Patience(worker, self._progress, self._timeout) for worker in self._workers.reached]
 
     def _deliver(self, delivery: Delivery) -> None:
-        """Import an archive on all workers. Raises LoadError if that fails on any of them."""
+        """Import an archive on its workers. Raises LoadError if that fails on any of them."""
         title = delivery.archive.references[0]
         if self._workers.embedded:
-            self._progress.step(f"{title}: all workers have it")
+            holders = f"loaded on {', '.join(sorted(self._only))}" if self._only else "all workers have it"
+            self._progress.step(f"{title}: {holders}")
             return
         delivery.run()
         problems = "; ".join(delivery.problems)

@@ -243,7 +243,7 @@ class Catch:
                 return f"{done.archive.references[0]}: {problem}"
         # List again after each import, because an older archive may have taken a newer one's name.
         there = present(self.control)
-        current = stored.current(self.directory)
+        current = stored.on_node(stored.current(self.directory), self.control.host)
         waiting = [archive for archive in current if archive.needs_import(there)]
         if not waiting:
             pin_loaded(self.control, current)

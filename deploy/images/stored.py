@@ -5,6 +5,9 @@ embedded runtime reads the archives in place. containerd imports them during the
 worker that is added later. If two archives share a tag, the newer one wins. The replaced version stays
 until the user deletes it, as an archive whose only names are digest references.
 
+An archive can be limited to some nodes. It then replaces an older version only on those, and the older
+archive keeps the tag for as long as it has other nodes.
+
 The archives share their layers, as `ociimage.files` describes. Layers are written before their archive, and
 removed after it. An archive from an earlier release contains its own layers until it is loaded again.
 """
@@ -21,6 +24,7 @@ import os
 import shutil
 import tarfile
 import time
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -32,7 +36,7 @@ from deploy.images.errors import LoadError
 from ociimage import files, streams
 from ociimage.errors import BadImage
 from ociimage.layers import check_diff_id, check_digest, diff_id_of
-from ociimage.layout import NAME, REF_NAME, Blob, Image, blob_path, descriptor, diff_ids, read_images
+from ociimage.layout import NAME, NODES, REF_NAME, Blob, Image, blob_path, descriptor, diff_ids, read_images
 from ociimage.reference import parse
 
 PATTERN = "loaded-*.tar"
@@ -48,6 +52,11 @@ class Stored:
     digest: str
     path: Path
     pinned: tuple[str, ...] = ()  # the image's digest references
+    nodes: frozenset[str] = frozenset()  # the only nodes that get the image, or empty for all
+
+    def is_for(self, node: str) -> bool:
+        """Return True if this node gets the image."""
+        return not self.nodes or node in self.nodes
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -120,7 +129,7 @@ def keep(image: Image, directory: Path, on_bytes: Callable[[int], None], modifie
     The archive becomes the newest one, unless `modified_ns` sets an earlier modification time.
     """
     path = _path(image, directory)
-    archive = Stored(image.references, image.digest, path, _pinned(_names(image)))
+    archive = Stored(image.references, image.digest, path, _pinned(_names(image)), image.nodes)
     if modified_ns and path.exists():  # do not let the archives that it has replaced take its names back
         modified_ns = max(modified_ns, path.stat().st_mtime_ns)
     try:
@@ -140,7 +149,8 @@ def keep(image: Image, directory: Path, on_bytes: Callable[[int], None], modifie
 
 
 def _path(image: Image, directory: Path) -> Path:
-    mark = hashlib.sha256("\n".join((image.digest, *_names(image))).encode()).hexdigest()[:12]
+    identity = (image.digest, *_names(image), *sorted(image.nodes))
+    mark = hashlib.sha256("\n".join(identity).encode()).hexdigest()[:12]
     return directory / f"loaded-{mark}.tar"
 
 
@@ -166,12 +176,15 @@ def _write(image: Image, path: Path, on_bytes: Callable[[int], None], modified_n
     manifests = [
         {**entry, "annotations": {NAME: name, REF_NAME: name.rpartition(":")[2]}} for name in _names(image)
     ]
+    index: dict[str, Any] = {"schemaVersion": 2, "manifests": manifests}
+    if image.nodes:
+        index["annotations"] = {NODES: ",".join(sorted(image.nodes))}
     with (
         atomicfile.replacing(path, modified_ns=modified_ns) as file,
         tarfile.open(fileobj=file, mode="w") as tar,
     ):
         _add(tar, "oci-layout", json.dumps({"imageLayoutVersion": "1.0.0"}).encode())
-        _add(tar, "index.json", json.dumps({"schemaVersion": 2, "manifests": manifests}).encode())
+        _add(tar, "index.json", json.dumps(index).encode())
         _add(tar, blob_path(image.digest), image.manifest)
         _copy(tar, image.blobs[0], on_bytes)  # the configuration
 
@@ -258,7 +271,7 @@ def _images(path: Path) -> list[Image]:
 def _read(path: Path) -> Stored:
     image = _images(path)[0]
     tags = tuple(name for name in image.references if "@" not in name)
-    return Stored(tags or image.references, image.digest, path, _pinned(image.references))
+    return Stored(tags or image.references, image.digest, path, _pinned(image.references), image.nodes)
 
 
 def parts(archive: Stored, without: Collection[str] = ()) -> list[Path]:
@@ -285,21 +298,39 @@ def _claims(found: Sequence[Stored]) -> list[Stored]:
 
     An archive that has no tag left is named by those of its digest references that no other archive has.
     """
-    owners = {tag: archive.path for archive in found for tag in archive.tags}
-    tagged = set(owners.values())
-    for archive in sorted(found, key=lambda archive: archive.path in tagged):
-        owners |= dict.fromkeys(archive.pinned, archive.path)
+    tags = _not_taken(found, lambda archive: archive.tags)
+    tagged_last = sorted(found, key=lambda archive: bool(tags[archive.path]))
+    pins = _not_taken(tagged_last, lambda archive: archive.pinned)
+    return [replace(archive, references=tags[archive.path] or pins[archive.path]) for archive in found]
 
-    def claim(archive: Stored) -> Stored:
-        candidates = archive.tags if archive.path in tagged else archive.pinned
-        return replace(archive, references=tuple(name for name in candidates if owners[name] == archive.path))
 
-    return list(map(claim, found))
+def _not_taken(
+    found: Sequence[Stored], names_of: Callable[[Stored], Sequence[str]]
+) -> dict[Path, tuple[str, ...]]:
+    """Map each archive to its names that later ones in `found` leave to it on at least one node. Pure."""
+    everywhere: set[str] = set()
+    on_nodes: defaultdict[str, set[str]] = defaultdict(set)
+    kept = {}
+    for archive in reversed(found):
+        names = [name for name in names_of(archive) if name not in everywhere]
+        kept[archive.path] = tuple(
+            name for name in names if not archive.nodes or archive.nodes - on_nodes[name]
+        )
+        for name in names:
+            on_nodes[name] |= archive.nodes
+        everywhere.update(() if archive.nodes else names)
+    return kept
 
 
 def current(directory: Path) -> list[Stored]:
-    """Return the archives that a node needs, oldest first, without tags that newer archives have taken."""
+    """Return the archives that any node needs, oldest first, without tags that newer archives have taken."""
     return [archive for archive in _claims(archives(directory)) if archive.references]
+
+
+def on_node(found: Iterable[Stored], node: str) -> list[Stored]:
+    """Return the `current` archives that one node needs, with the tags that they have there. Pure."""
+    own = [replace(archive, nodes=frozenset()) for archive in found if archive.is_for(node)]
+    return [archive for archive in _claims(own) if archive.references]
 
 
 def outdated(directory: Path) -> list[tuple[Stored, tuple[str, ...]]]:
@@ -323,11 +354,20 @@ def untag_replaced(directory: Path) -> None:
         _rename(archive, names)
 
 
+def rename_node(directory: Path, name: str, new_name: str) -> None:
+    """Give a renamed node the images that were loaded for its old name. Raises like `keep`."""
+    with alone(directory, lambda: None):
+        for archive in archives(directory):
+            if name in archive.nodes:
+                _rename(replace(archive, nodes=archive.nodes - {name} | {new_name}), archive.names)
+
+
 def _rename(archive: Stored, names: Iterable[str]) -> None:
     """Replace an archive with one of the same age that has these names, or delete it if there are none."""
     directory, modified_ns = archive.path.parent, archive.path.stat().st_mtime_ns
     with files.opened(archive.path) as opened:
-        image = replace(read_images(opened)[0], references=tuple(dict.fromkeys(names)), pins=())
+        references = tuple(dict.fromkeys(names))
+        image = replace(read_images(opened)[0], references=references, pins=(), nodes=archive.nodes)
         is_complete = len(parts(archive)) <= len(layers(archive))  # as an early release stored it
         if image.references and (is_complete or _path(image, directory).exists()):
             keep(image, directory, lambda count: None, modified_ns)
@@ -336,10 +376,12 @@ def _rename(archive: Stored, names: Iterable[str]) -> None:
     archive.path.unlink()
 
 
-def take_in(path: Path, directory: Path, modified_ns: int) -> Stored:
-    """Store the image from a Hardway archive again. Raises like `keep`."""
+def take_in(path: Path, directory: Path, modified_ns: int, renamed: Mapping[str, str]) -> Stored:
+    """Store the image from a Hardway archive again. `renamed` has new names of nodes. Raises like `keep`."""
     with files.opened(path) as opened:
-        return keep(replace(read_images(opened)[0], pins=()), directory, lambda count: None, modified_ns)
+        image = read_images(opened)[0]
+        nodes = frozenset(renamed.get(node, node) for node in image.nodes)
+        return keep(replace(image, pins=(), nodes=nodes), directory, lambda count: None, modified_ns)
 
 
 def remove(directory: Path, name: str) -> None:

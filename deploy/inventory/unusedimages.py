@@ -85,7 +85,9 @@ def loaded(directory: Path) -> Iterator[Version]:
     """Yield the loaded images, oldest first. Raises BadImage or OSError."""
     archives = stored.current(directory)
     for archive in archives:
-        aliases = frozenset({*archive.names, *stored.identities(archive)})
+        # A tag is removed from all nodes at once, even if they have different versions of it.
+        versions = [each for each in archives if each is archive or set(each.tags) & set(archive.tags)]
+        aliases = frozenset(alias for each in versions for alias in (*each.names, *stored.identities(each)))
         names = archive.tags or _one_for_each_repository(archive.references)
         yield Version("loaded", names, archive.digest, aliases, frozenset(stored.parts(archive)))
     entries = retired.read(directory)

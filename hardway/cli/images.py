@@ -32,6 +32,14 @@ def load_options(parser: argparse.ArgumentParser) -> None:
         metavar="NAME",
         help="load the image under this name (required if its archive has no name)",
     )
+    parser.add_argument(
+        "--nodes",
+        action="extend",
+        type=lambda text: text.split(","),
+        default=[],
+        metavar="NODE,...",
+        help="load the images only on these nodes (default: on all, including those that are added later)",
+    )
     instead = parser.add_mutually_exclusive_group()
     for action, help_ in (
         ("list", "list the loaded images"),
@@ -60,13 +68,19 @@ def load(context: Context) -> int:
     if context.arguments.action == "list":
         return _list(context)
     nodes = image_receivers(context.topology, context.state)
+    only, reached = set(context.arguments.nodes), {node.host for node in nodes.reached}
+    known = reached | {host.name for host in context.topology.nodes}  # a machine may have joined by itself
+    if unknown := only - known:
+        raise LoadError(
+            f"--nodes: there is no node {min(unknown)!r}; the nodes are {', '.join(sorted(known))}"
+        )
     if context.arguments.action == "prune":
         code = _prune(context, _workers(context, nodes))
     else:
-        loader = Loader(context.state.images, _workers(context, nodes))
+        loader = Loader(context.state.images, _workers(context, nodes), only=only)
         code = loader.run_command(context.arguments, any_tag=context.topology.substitute_any_tag)
     action = "removes the copies" if context.arguments.action else "loads the images"
-    for absent in nodes.absent:
+    for absent in () if only and only <= reached else nodes.absent:
         print(absent, f"`{nodes.start_command}` {action} there")
     return code
 
@@ -99,8 +113,9 @@ def _check(arguments: argparse.Namespace) -> None:
         arguments.refuse("--all and --yes are only for --prune")
     if not is_list and arguments.output != "text":
         arguments.refuse("--output is only for --list")
-    if arguments.action and (arguments.name_as or arguments.base or arguments.to or arguments.command):
-        arguments.refuse(f"--{arguments.action} does not take --as, --base, --to or --command")
+    for_loading = (arguments.name_as, arguments.nodes, arguments.base, arguments.to, arguments.command)
+    if arguments.action and any(for_loading):
+        arguments.refuse(f"--{arguments.action} does not take --as, --nodes, --base, --to or --command")
 
 
 def _prune(context: Context, workers: cleanup.Workers) -> int:
@@ -140,10 +155,10 @@ def _list(context: Context) -> int:
     images = []
     for archive in stored.current(context.state.images):
         size = sum(part.stat().st_size for part in stored.parts(archive))
-        images += [(name, archive.digest, size) for name in archive.references]
+        images += [(name, archive.digest, size, sorted(archive.nodes)) for name in archive.references]
     images.sort()
-    rows = [(name, digest[:19], megabytes(size)) for name, digest, size in images]
-    text = table(("NAME", "DIGEST", "SIZE"), rows) if rows else "no image is loaded"
-    data = [{"name": name, "digest": digest, "size": size} for name, digest, size in images]
+    rows = [(name, digest[:19], megabytes(size), ",".join(on) or "all") for name, digest, size, on in images]
+    text = table(("NAME", "DIGEST", "SIZE", "NODES"), rows) if rows else "no image is loaded"
+    data = [dict(zip(("name", "digest", "size", "nodes"), image, strict=True)) for image in images]
     output.show(context.arguments, text, data)
     return 0

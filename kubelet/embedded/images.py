@@ -54,14 +54,19 @@ async def in_own_thread(work: Callable[[Given], Result], given: Given) -> Result
 class ImageStore:
     """The images in the archives of `archives`, and pulled ones. They are unpacked below `root`.
 
-    `in_use` gives the trees that containers need. `ids` is the number of user IDs on this node.
+    `in_use` gives the trees that containers need. `ids` is the number of user IDs on the node `node`.
     """
 
     def __init__(
-        self, root: Path, archives: Path, in_use: Callable[[], set[Path]] = set, ids: int = ALL_IDS
+        self,
+        root: Path,
+        archives: Path,
+        in_use: Callable[[], set[Path]] = set,
+        ids: int = ALL_IDS,
+        node: str = "",
     ) -> None:
         self.root, self.archives = root, archives
-        self._in_use, self._ids = in_use, ids
+        self._in_use, self._ids, self._node = in_use, ids, node
         root.mkdir(mode=0o700, parents=True, exist_ok=True)
         self.pulled = Pulled(root / "pulled")
         self._making_lock = threading.Lock()  # the methods run in several threads
@@ -210,7 +215,7 @@ class ImageStore:
                 about = path.stat()
                 mark = (about.st_mtime_ns, about.st_size)
                 held = self._read.get(path)
-                known[path] = held if held and held[0] == mark else (mark, read_archive(path))
+                known[path] = held if held and held[0] == mark else (mark, read_archive(path, self._node))
             except (OSError, BadImage) as error:
                 log.warning("image archive %s cannot be read: %s", path, error)
         self._read = known

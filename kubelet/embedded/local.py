@@ -53,11 +53,12 @@ class LocalImage:
         )
 
 
-def read_archive(path: Path) -> list[LocalImage]:
-    """The images in an archive. Raises BadImage, OSError."""
+def read_archive(path: Path, node: str = "") -> list[LocalImage]:
+    """The images in an archive, unless they were loaded only on other nodes. Raises BadImage, OSError."""
     written = path.stat().st_mtime_ns
     with files.opened(path) as opened:
-        return with_latest_names(LocalImage.of(image, path, written) for image in read_images(opened))
+        images = [image for image in read_images(opened) if not image.nodes or node in image.nodes]
+    return with_latest_names(LocalImage.of(image, path, written) for image in images)
 
 
 def with_latest_names(images: Iterable[LocalImage]) -> list[LocalImage]:

@@ -58,14 +58,16 @@ class EmbeddedRuntime:
     It needs runc, busybox, and for the network either the CNI plugins or `ip` and `nsenter`.
     """
 
-    def __init__(self, root: Path, archives: Path, network: PodNetwork | None = None) -> None:
+    def __init__(
+        self, root: Path, archives: Path, network: PodNetwork | None = None, *, node: str = ""
+    ) -> None:
         self.root = root.resolve()  # runc refuses a root file system behind a link
         self.root.mkdir(parents=True, exist_ok=True)
         self.records = Records(self.root)
         self.records.load()
         self.privileges = isolation.examine()
         self.images = ImageStore(
-            self.root / "images", archives, self.records.trees_in_use, self.privileges.ids
+            self.root / "images", archives, self.records.trees_in_use, self.privileges.ids, node
         )
         self._puller = Puller(self.images)
         self.network = network or PodNetwork()

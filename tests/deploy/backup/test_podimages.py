@@ -29,6 +29,13 @@ OLD, NEW = "sha256:" + "a" * 64, "sha256:" + "b" * 64
 WEB = "quay.io/shop/web"
 
 
+def finish(writer: archive.Writer) -> None:
+    for name in (*archive.KEYS, archive.SNAPSHOT):
+        writer.add(name, b"")
+    writer.add(archive.ABOUT, archive.About(archive.FORMAT, "lab", {}).encoded())
+    writer.finish()
+
+
 class Backup:
     def __init__(self, folder: Path) -> None:
         self.folder, self.state = folder, State("lab", folder / "state")
@@ -51,10 +58,7 @@ class Backup:
             writer = archive.Writer(file)
             saver = PodImages(self.topology, self.state, {"worker-0": self.node}, writer, self.folder)
             pods |= saver.save(pods)
-            for name in (*archive.KEYS, archive.SNAPSHOT):
-                writer.add(name, b"")
-            writer.add(archive.ABOUT, archive.About(archive.FORMAT, "lab", {}).encoded())
-            writer.finish()
+            finish(writer)
         self.lacks, self.pods = saver.lacks, pods
         containers = (pod["spec"]["containers"][0] for pod in pods.values())
         return [(each["image"], each["imagePullPolicy"]) for each in containers]
@@ -72,7 +76,7 @@ class Backup:
 
     def restore(self, onto: topology.Topology) -> list[str]:
         content = archive.read(self.folder / "backup", self.folder / "unpacked")
-        return images.bring_back(content, onto, self.state.images)
+        return images.bring_back(content, onto, self.state.images, {})
 
     def restored_records(self) -> dict[str, pullrecords.Record]:
         return pullrecords.read_all(self.state.images / pullrecords.DIRECTORY)
@@ -96,6 +100,37 @@ def test_only_the_pod_with_a_replaced_loaded_version_is_pinned(backup: Backup) -
     old, new = (each.digest for each in stored.current(backup.state.images))
     found = backup.save("web:1", f"docker.io/library/web@{old}", f"docker.io/library/web@{new}")
     assert ([image for image, _ in found], backup.saved_names()) == ([f"web:1@{old}", "web:1"], [])
+
+
+@pytest.mark.parametrize(("node", "is_pinned"), [("worker-0", True), ("worker-1", False)])
+def test_a_pod_is_pinned_only_if_the_tag_has_moved_on_its_node(
+    backup: Backup, node: str, is_pinned: bool
+) -> None:
+    for text, only in ((b"old", ()), (b"new", [node])):
+        file = archives.oci(backup.folder / "image", text=text)
+        Loader(backup.state.images, Workers((), set, embedded=True), only=only).run([str(file)], None)
+    old = stored.current(backup.state.images)[0].digest
+    [(image, _)] = backup.save("web:1", f"docker.io/library/web@{old}")
+    assert image == (f"web:1@{old}" if is_pinned else "web:1")
+
+
+@pytest.mark.parametrize(
+    ("renamed", "gone"),
+    [({"old": "worker-0"}, []), ({}, [f"the image {archives.NAME}: it was loaded only on old"])],
+)
+def test_a_restored_image_is_only_on_the_successors_of_its_nodes(
+    backup: Backup, renamed: dict[str, str], gone: list[str]
+) -> None:
+    Loader(backup.folder / "loaded", Workers((), set, embedded=True), only=["old"]).run(
+        [str(archives.oci(backup.folder / "image"))], None
+    )
+    with (backup.folder / "backup").open("w+b") as file:
+        writer = archive.Writer(file)
+        images.add(stored.current(backup.folder / "loaded")[0], writer)
+        finish(writer)
+    content = archive.read(backup.folder / "backup", backup.folder / "unpacked")
+    assert images.bring_back(content, TOPOLOGY, backup.state.images, renamed) == gone
+    assert [each.nodes for each in stored.current(backup.state.images)] == [{renamed.get("old", "old")}]
 
 
 def test_only_the_pod_with_a_replaced_pushed_version_is_pinned(backup: Backup) -> None:

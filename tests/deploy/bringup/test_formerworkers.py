@@ -19,10 +19,14 @@ from deploy.bringup.handover import Handover
 from deploy.bringup.journal import Move
 from deploy.hosts import files
 from deploy.hosts.edits import SET_ASIDE
+from deploy.images import stored
+from deploy.images.cleanup import Workers
+from deploy.images.load import Loader
 from deploy.inventory import objects
 from deploy.plan import configs, sizes
 from deploy.plan.state import State
 from deploy.topology import Host, Topology
+from tests.deploy import archives
 from tests.deploy.backup.objects import by_hand, volume
 from tests.deploy.bringup.livecluster import NODES, VOLUMES, LiveCluster
 from tests.deploy.bringup.stubhosts import TemporaryState
@@ -177,6 +181,15 @@ def test_a_renamed_worker_loses_only_what_has_its_old_name(running: LiveCluster)
         f"warning: new: your edits to /etc/b contain the old host name, so they were moved to {SET_ASIDE}",
         "new: took over the files of worker-0",
     ]
+
+
+def test_a_renamed_worker_keeps_the_images_that_were_loaded_for_it(
+    running: LiveCluster, tmp_path: Path
+) -> None:
+    loader = Loader(running.state.images, Workers((), set, embedded=True), only=["worker-0", "worker-1"])
+    assert loader.run([str(archives.oci(tmp_path / "web.tar"))], None) == 0
+    rename(running, renamed(worker_0="new"))
+    assert [each.nodes for each in stored.archives(running.state.images)] == [{"new", "worker-1"}]
 
 
 def test_the_keys_of_the_new_name_are_not_replaced(running: LiveCluster) -> None:

@@ -315,6 +315,20 @@ def test_load_brings_an_image_to_all_workers(
     assert "worker-1: it is not reachable; `hardway up` loads the images there" in said
 
 
+def test_load_brings_an_image_only_to_the_named_workers(
+    machines: Machines, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    archive = str(archives.oci(tmp_path / "web.tar"))
+    for name in ("worker-0", "worker-1"):
+        machines.program(machines.folder(name) / "ctr", python_script(CTR))
+    assert machines.hardway("load", archive, "--nodes=worker-1,worker1") == 1
+    assert "there is no node 'worker1'; the nodes are worker-0, worker-1" in capsys.readouterr().err
+    assert machines.hardway("load", archive, "--nodes=worker-1") == 0
+    assert archives.NAME in (machines.folder("worker-1") / "images").read_text()
+    assert not (machines.folder("worker-0") / "images").exists()
+    assert machines.hardway("load", "--list") == 0 and capsys.readouterr().out.endswith(" worker-1\n")
+
+
 def test_the_keys_of_a_bundle_do_not_go_with_the_clean_of_a_local_cluster(
     machines: Machines, tmp_path: Path
 ) -> None:

@@ -116,7 +116,10 @@ def test_the_labs_refuse_static_pods(state: State) -> None:
         ("load", "required: IMAGE"),
         ("load --remove", "required: IMAGE"),
         ("load a -o json", "only for --list"),
-        *((f"load --remove a --{each} b", "does not take") for each in ("as", "base", "to", "command")),
+        *(
+            (f"load --remove a --{each} b", "does not take")
+            for each in ("as", "nodes", "base", "to", "command")
+        ),
     ],
 )
 def test_options_of_load_that_do_not_fit_are_a_usage_error(
