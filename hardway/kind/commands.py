@@ -22,6 +22,7 @@ from componentbase import version
 from deploy import topology
 from deploy.bringup import applied, clusters
 from deploy.plan import folder
+from deploy.plan.state import State
 from deploy.system import invoker, statedir
 from hardway.kind import config, machine
 from hardway.kind.config import DEFAULT_NAME, PREFIX
@@ -93,7 +94,11 @@ def _source(option: str) -> Path | nodes.Node:
 
 def _translated(arguments: argparse.Namespace) -> config.Translation:
     given = config.Given(
-        name=arguments.name, image=arguments.image, folder=Path.cwd(), free_port=_free_port()
+        name=arguments.name,
+        image=arguments.image,
+        other_version=os.environ.get(version.VARIABLE, ""),
+        folder=Path.cwd(),
+        free_port=_free_port(),
     )
     with nodes.reading(_source(arguments.config), Failed) as root:
         translation = config.translate(root, given)
@@ -124,6 +129,8 @@ def create_cluster(arguments: argparse.Namespace) -> None:
     release = [f"--kubernetes-version={found.kubernetes_version}"] if found.kubernetes_version else []
     try:
         _hardway(arguments, name, "up", "--no-hints", *release)
+        if problems := list(machine.lost_ports(translation, State(found.name, root))):
+            raise Failed("\n       ".join(problems))
         _merge(arguments, name)
     except (Failed, KeyboardInterrupt):
         if not arguments.retain:
@@ -131,6 +138,8 @@ def create_cluster(arguments: argparse.Namespace) -> None:
             _say(arguments, "The cluster was deleted. To keep it for inspection, add --retain.")
         raise
     _say(arguments, f"The cluster is ready. Use it:\n\n    kubectl cluster-info --context {PREFIX}{name}")
+    command = f"hardway --name {PREFIX}{name} exec {found.nodes[0].name} -- COMMAND"
+    _say(arguments, f"\nNodes are not containers. In place of `docker exec`, run:\n\n    {command}")
 
 
 def _merge(arguments: argparse.Namespace, name: str, *more: str) -> None:
@@ -165,7 +174,7 @@ def delete_clusters(arguments: argparse.Namespace) -> None:
 
 def _print_all(arguments: argparse.Namespace, lines: list[str], otherwise: str) -> None:
     if lines:
-        print(*lines, sep="\n")
+        sys.stdout.write("".join(f"{line}\n" for line in lines))  # `grep -q` closes the pipe at its match
     else:
         _say(arguments, otherwise)
 
@@ -218,32 +227,24 @@ def export_logs(arguments: argparse.Namespace) -> None:
         _hardway(arguments, name, "export-logs", str(target), stdout=None)
 
 
-def _receiver(arguments: argparse.Namespace) -> str:
-    """Return the cluster that receives images, after checking the nodes in `--nodes`."""
-    name = _existing(arguments)
-    chosen, known = {node for each in arguments.nodes for node in each.split(",") if node}, set(_nodes(name))
-    if unknown := chosen - known:
-        raise Failed(f"unknown node: {json.dumps(min(unknown))}")
-    if chosen and chosen != known:
-        _say(arguments, "warning: --nodes: a loaded image is available on all nodes of the cluster")
-    return name
+def _load(arguments: argparse.Namespace, *sources: str, **options: Any) -> None:
+    only = [f"--nodes={each}" for each in arguments.nodes if each]
+    _hardway(arguments, _existing(arguments), "load", *only, "--", *sources, **options)
 
 
 def load_docker_image(arguments: argparse.Namespace) -> None:
-    name = _receiver(arguments)
     with tempfile.TemporaryDirectory() as empty:  # elsewhere, `load` could find a file of the image's name
-        _hardway(arguments, name, "load", "--", *arguments.images, cwd=empty)
+        _load(arguments, *arguments.images, cwd=empty)
 
 
 def load_image_archive(arguments: argparse.Namespace) -> None:
-    name = _receiver(arguments)
     for archive in map(Path, arguments.archives):
         with (
             contextlib.nullcontext()
             if archive.is_file() and not archive.is_symlink()
             else archive.open("rb") as pipe
         ):
-            _hardway(arguments, name, "load", "-" if pipe else str(archive.absolute()), stdin=pipe)
+            _load(arguments, "-" if pipe else str(archive.absolute()), stdin=pipe)
 
 
 def show_version(arguments: argparse.Namespace) -> None:

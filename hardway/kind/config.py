@@ -102,13 +102,14 @@ class Given:
 
     name: str = ""
     image: str = ""
+    other_version: str = ""  # it replaces the version of an image if that cannot be emulated
     folder: Path  # relative paths start here
     free_port: int  # for the API server, unless the file names a port
 
 
 @dataclass(frozen=True)
 class Translation:
-    """A cluster's name in kind, its topology, and a warning for each setting that kind would ignore too."""
+    """A cluster's name in kind, its topology, and a warning for each setting that has no effect."""
 
     name: str
     topology: Document
@@ -130,14 +131,14 @@ def translate(root: Node, given: Given) -> Translation:
     networking = cluster["networking"]
     port = networking["apiServerPort"] if networking["apiServerPort"] > 0 else given.free_port
     network = _network(networking)
-    hosts = _hosts(name, nodes, network)
+    hosts, warnings = _hosts(name, nodes, network), list[str]()
     topology = {
         "name": PREFIX + name,
         "outside": f"{networking['apiServerAddress']}:{port}",
         "network": network,
         "addons": dict.fromkeys(LEFT_OUT, False),
         "defaultStorageClass": "standard",
-        "kubernetesVersion": _version(nodes, given.image),
+        "kubernetesVersion": _version(nodes, given, warnings),
         "featureGates": reading.checked_gates(cluster["featureGates"]),
         "hosts": hosts,
         "hostPorts": list(_host_ports(nodes, hosts)),
@@ -146,7 +147,7 @@ def translate(root: Node, given: Given) -> Translation:
     if apis := cluster["runtimeConfig"]:
         value = ",".join(f"{api}={state}" for api, state in apis.items())
         topology["units"] = {"apiserver": {"flags": {"runtime-config": value}}}
-    warnings = _apply_patches(cluster, nodes, topology)
+    warnings += _apply_patches(cluster, nodes, topology)
     mounts = (mount for node in nodes for mount in node["extraMounts"])
     propagated = [_folder(mount, given.folder) for mount in mounts if mount["propagation"] != "None"]
     return Translation(name, {key: value for key, value in topology.items() if value}, warnings, propagated)
@@ -198,7 +199,7 @@ def _hosts(cluster: str, nodes: Sequence[Fields], network: Fields) -> list[Docum
     return [*hosts, {"name": "balancer", "role": "balancer", "address": str(router + 1)}]
 
 
-def _release(where: str, image: str) -> str:
+def _release(where: str, image: str, given: Given, warnings: list[str]) -> str:
     found = NODE_IMAGE.fullmatch(image)
     if found is None:
         raise Invalid(where, f"{image} is not supported, because nodes do not run from an image; remove it")
@@ -207,17 +208,27 @@ def _release(where: str, image: str) -> str:
     try:
         return "" if found["tag"] == "latest" else version.release(found["tag"])
     except ValueError as error:
+        if given.other_version:
+            other = version.release(given.other_version)
+            warnings.append(
+                f"{where}: the cluster runs {other} in place of {found['tag']}, as ${version.VARIABLE} says"
+            )
+            return other
         is_older = [int(each) for each in re.findall(r"\d{1,9}", found["tag"])] < [1, version.MINORS[0]]
-        other = f"kindest/node:v1.{version.MINORS[0 if is_older else -1]}.0"
-        raise Invalid(where, f"{error}; remove it, or replace it with `--image {other}`") from None
+        nearest = f"1.{version.MINORS[0 if is_older else -1]}"
+        advice = (
+            f"use kindest/node:v{nearest}.0, or set {version.VARIABLE}={nearest} to run that version instead"
+        )
+        raise Invalid(where, f"{error}; {advice}") from None
 
 
-def _version(nodes: Sequence[Fields], image: str) -> str:
+def _version(nodes: Sequence[Fields], given: Given, warnings: list[str]) -> str:
     """Return the Kubernetes version in the tag of the nodes' image, or "" for the default."""
-    if image:
-        return _release("--image", image)
+    if given.image:
+        return _release("--image", given.image, given, warnings)
     releases = [
-        node["image"] and _release(f"nodes[{at}].image", node["image"]) for at, node in enumerate(nodes)
+        node["image"] and _release(f"nodes[{at}].image", node["image"], given, warnings)
+        for at, node in enumerate(nodes)
     ]
     for at, release in enumerate(releases):
         if release != releases[0]:

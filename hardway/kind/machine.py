@@ -1,4 +1,4 @@
-"""Checks that this machine has the ports and folders that a configuration names, before anything starts.
+"""Checks that this machine has the ports and folders that a configuration names.
 
 `hardway up` goes on without a port, or opens another one. A script for kind relies on the exact port.
 """
@@ -12,6 +12,8 @@ import socket
 from collections.abc import Iterator
 
 from componentbase import mountinfo
+from deploy.gateway import urls
+from deploy.plan.state import State
 from deploy.system import namespaces
 from deploy.topology import Topology
 from hardway.kind.config import Translation
@@ -43,7 +45,7 @@ def _port_problems(translation: Translation, found: Topology) -> Iterator[str]:
 
 
 def problems(translation: Translation, found: Topology) -> Iterator[str]:
-    """Yield a message for each setting that would not have its effect on this machine."""
+    """Before anything starts, yield a message for each setting that would not have its effect here."""
     yield from _port_problems(translation, found)
     for share in found.shares:
         # A folder in its place would keep the program from creating its socket later.
@@ -52,3 +54,12 @@ def problems(translation: Translation, found: Topology) -> Iterator[str]:
     for folder in translation.propagated:
         if not mountinfo.propagates(folder):
             yield f"extraMounts: `propagation` needs a shared mount, but {folder} is on a private one"
+
+
+def lost_ports(translation: Translation, state: State) -> Iterator[str]:
+    """After the start, yield a message for each port that another program has taken in the meantime."""
+    yield from (f"extraPortMappings: {text}" for text, _ in urls.conflicts(state))
+    if (port := translation.topology.get("localRegistry")) and (
+        problem := urls.registry_problem(state, f"localhost:{port}")
+    ):
+        yield f"containerdConfigPatches: the cluster's own registry: {problem}"

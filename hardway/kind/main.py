@@ -15,7 +15,7 @@ SWITCH: Mapping[str, Any] = {"action": "store_true"}
 NAME: Option = (("-n", "--name"), {"help": "the cluster's name (default: $KIND_CLUSTER_NAME, or kind)"})
 KUBECONFIG: Option = (("--kubeconfig",), {"help": "the file to change, in place of $KUBECONFIG"})
 INTERNAL: Option = (("--internal",), {**SWITCH, "help": "use the address at which the nodes reach the API"})
-NODES: Option = (("--nodes",), {"action": "append", "default": [], "help": "nodes that need the images"})
+NODES: Option = (("--nodes",), {"action": "append", "default": [], "help": "load only on these nodes"})
 CREATE: Sequence[Option] = (
     NAME,
     KUBECONFIG,

@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from tests.deploy import archives
 from tests.support.ports import free_port
 
 NAME = f"test-{os.getpid()}.".ljust(49, "n")  # as long as a name can be
@@ -169,3 +170,25 @@ def test_logs_go_into_a_folder_without_replacing_its_files(project: Project) -> 
     assert '"PASSWORD"' in pods.read_text() and "marked-secret" not in pods.read_text()
     assert "broken" in diagnosis.read_text() and not diagnosis.with_name("kube-public.txt").exists()
     assert list(logs.glob(f"*/{NODE}/kubelet.log")) and (logs / "status.txt").read_text() == "mine"
+
+
+def test_an_image_for_one_node_reaches_no_other(project: Project) -> None:
+    hardway = ("hardway", "--name", f"kind-{NAME}")
+
+    def holders() -> list[str]:
+        listing = ("--", "ctr", "-n", "k8s.io", "images", "list", "-q")
+        nodes = project.run("kind", "get", "nodes").split()
+        return [
+            node for node in nodes if archives.NAME in project.run(*hardway, "exec", node, *listing).split()
+        ]
+
+    project.run(
+        "kind", "load", "image-archive", str(archives.oci(project.folder / "web.tar")), "--nodes", NODE
+    )
+    project.run(*hardway, "worker", "add", "later")
+    assert holders() == [NODE]
+    project.run(*hardway, "down")
+    project.run(*hardway, "up")
+    assert holders() == [NODE]
+    project.run("kind", "load", "image-archive", "web.tar", "--nodes", "later")
+    assert holders() == [NODE, "later"]

@@ -9,8 +9,10 @@ from typing import Any
 
 import pytest
 
-from componentbase import mountinfo
+from componentbase import mountinfo, version
 from deploy.bringup import clusters
+from deploy.gateway import urls
+from deploy.gateway.services import HOST_PORT
 from deploy.plan import sizes
 from deploy.system import statedir
 from hardway.kind import commands, main
@@ -149,6 +151,53 @@ def test_propagation_needs_a_mount_that_propagates(
 def test_the_version_of_the_image_is_passed_to_up(states: Path, ran: list[tuple[str, ...]]) -> None:
     assert create(states, "", "--image=kindest/node:v1.35.1") == 0
     assert "--kubernetes-version=v1.35.1" in ran[0]
+
+
+def test_load_passes_on_the_nodes(states: Path, ran: list[tuple[str, ...]]) -> None:
+    assert create(states, "") == 0
+    assert main.main(["load", "docker-image", "a:1", "--nodes", "x,y", "--nodes", "z"]) == 0
+    assert main.main(["load", "image-archive", f"{states}/kind.yaml", "--nodes="]) == 0
+    assert ran[-2:] == [
+        ("load", "--nodes=x,y", "--nodes=z", "--", "a:1"),
+        ("load", "--", f"{states}/kind.yaml"),
+    ]
+
+
+@pytest.mark.parametrize("retain", [True, False])
+def test_a_port_that_is_lost_during_the_start_fails_the_command(
+    retain: bool,
+    states: Path,
+    ran: list[tuple[str, ...]],
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    row = {
+        "kind": HOST_PORT,
+        "service": "80",
+        "conflict": "it is in use",
+        "problem": "",
+        "url": "http://a:8080",
+    }
+    monkeypatch.setattr(urls, "reachable", lambda state: [row])
+    assert create(states, "", f"--retain={retain}".lower()) == 1
+    assert "it is in use" in capsys.readouterr().err
+    assert [words[0] for words in ran] == (["up"] if retain else ["up", "clean"])
+
+
+def test_the_variable_replaces_only_a_version_that_cannot_be_emulated(
+    states: Path,
+    ran: list[tuple[str, ...]],
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    monkeypatch.delenv(version.VARIABLE, raising=False)
+    assert create(states, "", "--image=kindest/node:v1.29.2") == 1 and not ran
+    assert f"{version.VARIABLE}=1.34" in capsys.readouterr().err
+    monkeypatch.setenv(version.VARIABLE, "1.34")
+    assert create(states, "", "--image=kindest/node:v1.29.2") == 0
+    assert "warning: --image: the cluster runs v1.34.0 in place of v1.29.2" in capsys.readouterr().err
+    assert create(states, "name: b", "--image=kindest/node:v1.35.1") == 0
+    assert [words[-1].partition("=")[2] for words in ran if words[0] == "up"] == ["v1.34.0", "v1.35.1"]
 
 
 def test_a_quiet_command_still_prints_why_it_failed(

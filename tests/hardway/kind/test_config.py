@@ -201,8 +201,14 @@ def test_mirrors() -> None:
             "propagation: HostToContainer}]}]",
             "propagation: not supported with `readOnly`",
         ),
-        ("nodes: [{image: 'kindest/node:v1.9.11'}]", "--image kindest/node:v1.34.0"),
-        ("nodes: [{image: 'kindest/node:v1.99.0'}]", "--image kindest/node:v1.36.0"),
+        (
+            "nodes: [{image: 'kindest/node:v1.9.11'}]",
+            "kindest/node:v1.34.0, or set HARDWAY_KUBERNETES_VERSION=1.34",
+        ),
+        (
+            "nodes: [{image: 'kindest/node:v1.99.0'}]",
+            "kindest/node:v1.36.0, or set HARDWAY_KUBERNETES_VERSION=1.36",
+        ),
         ("featureGates: {Bygone: true}", "featureGates.Bygone: unrecognized"),
         ("networking: {ipFamily: ipv6}", "use dual"),
         ("networking: {podSubnet: 'fd00::/56'}", "needs `ipFamily: dual`"),
