@@ -51,6 +51,11 @@ class ClusterHost(abc.ABC):
     runs_local_sources = False  # whether its daemons run the code of this checkout, instead of a copy
 
     @property
+    def ssh_port(self) -> int | None:
+        """The port through which this object controls the host, or None if it needs no network."""
+        return None
+
+    @property
     def state_folder(self) -> Path | None:
         """The local folder that holds the host's files even while it is down. None for a separate machine."""
         return None
@@ -71,9 +76,17 @@ class ClusterHost(abc.ABC):
     def stop_unit(self, unit: str, number: int = signals.SIGTERM) -> None:
         """Stop a unit with a signal, and wait until it has exited. The unit stays stopped."""
 
+    def begin_stop(self, unit: str, number: int) -> None:
+        """Like `stop_unit`, but may return before the unit has exited, so that several stop at once."""
+        self.stop_unit(unit, number)
+
     @abc.abstractmethod
     def start_unit(self, unit: str, *, fresh: bool = False) -> None:
         """Start a unit unless it is running. With `fresh`, use a new interpreter instead of a fork."""
+
+    def resume_unit(self, unit: str) -> None:
+        """Start a unit unless it is running, behind the same wrapper program as before, if it had one."""
+        self.start_unit(unit)
 
     def restart_unit(self, unit: str, number: int = signals.SIGTERM) -> None:
         """Stop a unit with a signal if it is running, and then start it."""
@@ -86,6 +99,13 @@ class ClusterHost(abc.ABC):
     @abc.abstractmethod
     def read_config(self, path: str) -> str | None:
         """Read a cluster configuration file under the host's /etc. Returns None if it is missing."""
+
+    @abc.abstractmethod
+    def read_process(self, pid: int, pattern: str) -> str:
+        """Read the files in the host's /proc/PID that match a glob pattern, one after another.
+
+        Raises OSError or Refused if the process has exited.
+        """
 
     @abc.abstractmethod
     def log_names(self) -> list[str]:
@@ -165,6 +185,11 @@ class LocalHost(ClusterHost):
     @abc.abstractmethod
     def root(self) -> Path:
         """The host's root directory. Absolute symbolic links below it resolve to the machine's files."""
+
+    def read_process(self, pid: int, pattern: str) -> str:
+        if not (files := sorted((self.root / f"proc/{pid}").glob(pattern))):
+            raise ProcessLookupError(f"{self.host} has no process {pid}")
+        return "".join(file.read_text() for file in files)
 
     @abc.abstractmethod
     def enable_unit(self, unit: str) -> None:

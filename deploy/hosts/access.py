@@ -22,7 +22,7 @@ from deploy.access.unitstatus import UnitStatus
 from deploy.hosts import allowlist, staticpods
 from deploy.hosts.layers import is_below
 from deploy.plan.state import State
-from deploy.plan.units import ETC, unit_names
+from deploy.plan.units import ETC, Unit, unit_names
 from deploy.system import namespaces
 from deploy.systemd import services
 from deploy.topology import ROUTER, Host, Topology
@@ -88,6 +88,15 @@ class SimulatedHost(LocalHost):
         staticpods.refuse(self.topology, self.entry, unit)
         with self._supervisor() as control:
             control.stop(unit, number)
+
+    def begin_stop(self, unit: str, number: int) -> None:
+        with self._supervisor() as control:
+            control.call("stop", unit=unit, signal=number)
+
+    def resume_unit(self, unit: str) -> None:
+        with self._supervisor() as control:
+            wrap = Unit.from_json(control.call("describe", unit=unit)["unit"]).wrap
+            control.call("start", unit=unit, **({"wrap": wrap} if wrap else {}))
 
     def start_unit(self, unit: str, *, fresh: bool = False) -> None:
         staticpods.refuse(self.topology, self.entry, unit)

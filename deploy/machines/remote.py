@@ -41,6 +41,10 @@ class Machine(SystemdHost):
     def __post_init__(self) -> None:
         self.host = self.entry.name
 
+    @property
+    def ssh_port(self) -> int:
+        return ssh.port_of(self.entry)
+
     def units(self) -> dict[str, UnitStatus]:
         return self.services(self.planned)
 
@@ -59,6 +63,9 @@ class Machine(SystemdHost):
     def read_config(self, path: str) -> str | None:
         done = self._ask(["cat", path])
         return done.stdout if done.returncode == 0 else None
+
+    def read_process(self, pid: int, pattern: str) -> str:
+        return self._output(["sh", "-c", f"cat /proc/{pid:d}/{pattern}"])
 
     def log_names(self) -> list[str]:
         return list(self.planned)

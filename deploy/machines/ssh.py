@@ -100,6 +100,12 @@ def user_of(host: Host) -> str:
     return (way[1] or "") if way else ""
 
 
+def port_of(host: Host) -> int:
+    """Return the ssh port that the topology gives for a host, or else the standard port."""
+    way = MACHINE.fullmatch(host.machine)
+    return int(way[3]) if way and way[3] else 22
+
+
 def command_line(host: Host, command: str, *, terminal: bool = False) -> list[str]:
     """Return the `ssh` command line that runs a shell command on a host as root."""
     if user_of(host) != "root":

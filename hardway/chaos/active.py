@@ -26,9 +26,9 @@ from random import Random
 from typing import Any
 
 from apimachinery import atomicfile
-from deploy.access.control import HostDown, Refused
+from deploy.access.host import HOST_ERRORS
 from deploy.system import external, polling
-from hardway.chaos import catalogue, overlaps
+from hardway.chaos import catalogue, machines, overlaps
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.faults import daemons, disks, locks
 from hardway.chaos.faults.fault import Fault, FaultError
@@ -132,6 +132,11 @@ def _write(cluster: Cluster, record: Record) -> None:
     atomicfile.write(_path(cluster, record), json.dumps(asdict(record)).encode())
 
 
+def _forget(cluster: Cluster, record: Record) -> None:
+    machines.release(cluster, record.id)
+    _path(cluster, record).unlink(missing_ok=True)
+
+
 def _targets(cluster: Cluster, record: Record) -> tuple[Target, ...]:
     """List the fault's targets that still exist. Removing a worker also removes its faults."""
     hosts = {host.name for host in cluster.topology.hosts}
@@ -222,7 +227,7 @@ def undo(cluster: Cluster, record: Record) -> bool:
         was_active = _path(cluster, record).exists()
         if was_active:
             _end(cluster, Record.load(_path(cluster, record)))  # some targets may have been repaired since
-            _path(cluster, record).unlink(missing_ok=True)
+            _forget(cluster, record)
     for other in reversed(recorded(cluster)):
         if other.needed_by == record.id:
             undo(cluster, other)
@@ -243,7 +248,7 @@ def forget_repaired(cluster: Cluster) -> None:
     A fault stays recorded if it is just beginning or ending, or if its target cannot be examined.
     """
     for record in reversed(recorded(cluster)):
-        with contextlib.suppress(FaultError, HostDown, Refused, OSError, LookupError):
+        with contextlib.suppress(FaultError, *HOST_ERRORS, OSError, LookupError):
             _check_awake(cluster, record)
             with locks.held(cluster, _lock_names(cluster, record), timeout=0):
                 is_over = _drop_repaired_targets(cluster, Record.load(_path(cluster, record)))
@@ -342,10 +347,11 @@ def inject(
     Unless `detached` is set, the fault also ends when this process exits or crashes. One-shot faults (kill,
     restart) happen once if no duration is given, and the handle then has nothing to undo.
 
-    This call blocks. Raises CatalogueError, TargetError, FaultError, HostDown or OSError. FaultError includes
-    the case that an active fault has already changed the same part of the target.
+    This call blocks. Raises CatalogueError, TargetError, FaultError, HOST_ERRORS or OSError. FaultError
+    includes the case that an active fault has already changed the same part of the target.
     """
     entry = catalogue.entry(fault)
+    duration = machines.checked_duration(cluster, entry, duration)
     wanted = entry.check(cluster, _resolve(cluster, target, entry.only))
     values = entry.values(params)
     values.update(resolve_peers(values, wanted, choice(cluster, leaders=needs_leaders([], values))))
@@ -406,10 +412,11 @@ def _apply(cluster: Cluster, record: Record) -> Record:
             _write(cluster, record)
         try:
             ensure_watchdog(cluster)  # start it first, in case this process is killed halfway
+            machines.guard(cluster, record.fault, _targets(cluster, record), record.id, record.until)
             made.apply()
         except BaseException:
             if not made.applied:  # otherwise the rollback failed, so the record must stay
-                _path(cluster, record).unlink(missing_ok=True)
+                _forget(cluster, record)
             raise
     return record
 

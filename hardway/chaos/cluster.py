@@ -1,6 +1,4 @@
-"""Gives faults access to a running cluster: its hosts, its leaders and each host's supervisor.
-Calls block.
-"""
+"""Gives faults access to a running cluster: its hosts and its leaders. Calls block."""
 
 from __future__ import annotations
 
@@ -13,7 +11,10 @@ from componentbase import wellknown
 from deploy.access import probes
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.control import Control, HostDown
+from deploy.access.host import ClusterHost
 from deploy.bringup import selection, settlement
+from deploy.hostkinds import access_to
+from deploy.machines import plan as machine_plan
 from deploy.plan.state import State
 from deploy.plan.units import unit_names
 from deploy.topology import Topology
@@ -23,6 +24,7 @@ from hardway.chaos.targets import View
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
 # Daemons with leader election: unit name -> lease.
 ELECTED = {"scheduler": "kube-scheduler", "controllers": "kube-controller-manager"}
+SSH_TIMEOUT = 15.0  # seconds for a request to a machine, which includes the login
 
 
 class Layout(Protocol):
@@ -56,8 +58,14 @@ class Cluster:
         Raises TopologyError if the topology file is invalid.
         """
         loaded = load_topology(topology_file)
-        state = State(loaded.name, state_folder)
-        return cls(settlement.settle(loaded, state).topology, state, topology_file)
+        return cls.settled(loaded, State(loaded.name, state_folder), topology_file)
+
+    @classmethod
+    def settled(cls, topology: Topology, state: State, topology_file: Path) -> Cluster:
+        """Return the cluster of a topology, in which a local cluster's `auto` settings are resolved."""
+        if not topology.on_machines:
+            topology = settlement.settle(topology, state).topology
+        return cls(topology, state, topology_file)
 
     @classmethod
     def open(
@@ -75,10 +83,9 @@ class Cluster:
         chosen = selection.Selection(name, chosen_state, Path(topology).absolute() if topology else None)
         folder = chosen.folder()
         loaded, topology_file = chosen.current(folder)
-        its_state = State(loaded.name, folder)
-        cluster = cls(settlement.settle(loaded, its_state).topology, its_state, topology_file)
+        cluster = cls.settled(loaded, State(loaded.name, folder), topology_file)
         selection.provide_kubeconfig(loaded, cluster.state)
-        if not any(cluster.is_up(host.name) for host in loaded.hosts):
+        if not loaded.on_machines and not any(cluster.is_up(host.name) for host in loaded.hosts):
             raise HostDown(
                 f"the cluster in {cluster.state.root} is not up: run `sudo hardway up` to start it"
             )
@@ -101,10 +108,17 @@ class Cluster:
         return self.topology.host(host).address
 
     def units(self, host: str) -> tuple[str, ...]:
-        return unit_names(self.topology, self.topology.host(host))
+        entry = self.topology.host(host)
+        if self.topology.on_machines:
+            return tuple(unit.name for unit in machine_plan.units(self.topology, entry))
+        return unit_names(self.topology, entry)
+
+    def host(self, name: str) -> ClusterHost:
+        """Return a host, which may be a local host or a machine."""
+        return access_to(self.topology, self.state, self.topology.host(name))
 
     def control(self, host: str) -> Control:
-        """Return a control connection to the host's supervisor."""
+        """Return the connection to a local host's supervisor, for the faults that machines cannot have."""
         return Control(host, self.state.socket(host))
 
     def pid(self, host: str) -> int:
@@ -133,10 +147,9 @@ class Cluster:
         return None
 
     def _leads(self, host: str) -> bool:
-        try:
-            reply = probes.ask_in(self.network(host), "127.0.0.1", wellknown.ETCD_METRICS_PORT, "/metrics")
-        except HostDown:
-            return False
+        timeout = SSH_TIMEOUT if self.topology.on_machines else probes.TIMEOUT
+        port = wellknown.ETCD_METRICS_PORT
+        reply = probes.ask_in(self.host(host), "127.0.0.1", port, "/metrics", timeout=timeout)
         leading = ("etcd_server_is_leader 1", "etcd_server_is_leader 1.0")
         return any(line in leading for line in reply.body.splitlines())
 

@@ -19,7 +19,7 @@ from deploy.plan.state import State
 from deploy.system import rootless
 from deploy.topology import Topology
 from deploy.topology.origin import APPLIED
-from hardway.chaos import active, catalogue, targets, watchdog
+from hardway.chaos import active, catalogue, machines, targets, watchdog
 from hardway.chaos.catalogue import FAULTS, Entry
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.faults import disks, machine
@@ -170,6 +170,10 @@ def _refuse_static_pods(topology: Topology) -> None:
 def check_runnable(cluster: Cluster, scenarios: Sequence[schema.Scenario]) -> None:
     """Clean up after killed runs, and raise ValueError unless the cluster is up and supports every fault."""
     _refuse_static_pods(cluster.topology)
+    if cluster.topology.on_machines:
+        raise ValueError(
+            f"chaos: a cluster on machines cannot run scenarios, only the faults {', '.join(machines.UNDO)}"
+        )
     _clean_up_killed_runs(cluster)  # their faults and objects would interfere with this run
     down = [host.name for host in cluster.topology.hosts if not cluster.is_up(host.name)]
     if down:
@@ -277,6 +281,7 @@ def _undo(cluster: Cluster, arguments: argparse.Namespace) -> int:
 def _inject(cluster: Cluster, arguments: argparse.Namespace) -> int:
     """Inject a fault and, unless `--detach` is given, wait until it ends. Exiting also ends the fault."""
     entry = catalogue.entry(arguments.fault)
+    duration = machines.checked_duration(cluster, entry, arguments.duration)
     given = {name.removeprefix("value_"): value for name, value in vars(arguments).items()}
     params = {each.name: given[each.name] for each in entry.parameters if given[each.name] is not None}
     choice = active.choice(cluster, leaders=targets.needs_leaders(arguments.targets, params))
@@ -290,7 +295,6 @@ def _inject(cluster: Cluster, arguments: argparse.Namespace) -> int:
             f"To target one daemon, use a name such as: {arguments.targets[0]}/{units[0]}"
         )
     rootless.exit_with_caller()
-    duration = arguments.duration
     with interrupts.on_stop_signals():
         with _finishing(f"{entry.name} {where}") as signals:
             handle = active.inject(cluster, entry.name, chosen, duration, detached=arguments.detach, **params)

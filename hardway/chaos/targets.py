@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from random import Random
 
+from deploy.machines.plan import OWN as MACHINE_UNITS
 from deploy.plan.units import TRACE_COLLECTOR
 from deploy.systemd import OUR_NAMES
 from deploy.topology.fields import UNITS
@@ -174,7 +175,7 @@ def split(spec: str) -> tuple[str, str | None]:
     if not who or (slash and not unit):
         raise TargetError(f"{spec!r} is not <host> or <host>/<unit>")
     unit = unit_name(unit)
-    known = sorted({name for names in UNITS.values() for name in names} | {TRACE_COLLECTOR})
+    known = sorted({name for names in UNITS.values() for name in names} | {TRACE_COLLECTOR, *MACHINE_UNITS})
     if unit and unit not in known:
         raise TargetError(f"unknown unit {unit!r} (valid units: {', '.join(known)})")
     return who, unit or None

@@ -93,7 +93,9 @@ class Watchdog:
 
     def is_wanted(self) -> bool:
         """Return True while the watchdog should keep running, which is until the cluster is taken down."""
-        return self.cluster.state.run.is_dir() and not active.farewell(self.cluster).exists()
+        state = self.cluster.state
+        folder = state.root if self.cluster.topology.on_machines else state.run
+        return folder.is_dir() and not active.farewell(self.cluster).exists()
 
     def run_until_idle(self) -> None:
         idle_since = time.monotonic()

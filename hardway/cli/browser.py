@@ -5,22 +5,19 @@ from __future__ import annotations
 import argparse
 import contextlib
 import sys
-from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from deploy.access.api import Api
-from deploy.bringup import settlement
 from deploy.gateway import urls
 from deploy.hostkinds import service_url
 from deploy.topology import Topology
 from hardway.chaos.cluster import Cluster
 from hardway.cli import namespaces, output
 from hardway.cli.context import Context
-from hardway.console.faults import FaultInjector
 from hardway.console.subject import Follower, Subject
 from hardway.console.tracing import Tracing
-from hardway.console.watcher import Watcher
 
 MAX_PORT = 65535
 
@@ -94,37 +91,24 @@ def console_options(parser: argparse.ArgumentParser) -> None:
 
 
 def console(context: Context) -> int:
-    from hardway.console.localfaults import LocalFaults
-    from hardway.console.localhosts import LocalHosts
-
-    def connect(applied: Topology) -> Subject:
-        topology = settlement.settle(applied, context.state).topology
-        faults = LocalFaults(Cluster(topology, context.state, context.arguments.topology))
-        return _subject(replace(context, topology=topology), LocalHosts(topology, context.state), faults)
-
-    return _serve_console(context, connect)
-
-
-def console_on_machines(context: Context) -> int:
-    from hardway.console.remote import MachineFaults, MachineHosts
-
-    def connect(topology: Topology) -> Subject:
-        return _subject(replace(context, topology=topology), MachineHosts(topology), MachineFaults(topology))
-
-    return _serve_console(context, connect)
-
-
-def _subject(context: Context, watcher: Watcher, faults: FaultInjector) -> Subject:
-    tracing = Tracing(context.topology, context.state, output.warn)
-    return Subject(
-        topology=context.topology, watcher=watcher, injector=faults, tracing=tracing, access=context.access
-    )
-
-
-def _serve_console(context: Context, connect: Callable[[Topology], Subject]) -> int:
     from hardway.console import command
 
-    cluster, arguments = Follower(context.topology, context.state, connect), context.arguments
-    return command.console(
-        cluster, context.admin_kubeconfig, context.for_this_cluster, arguments.port, arguments.prometheus
+    follower = Follower(context.topology, context.state, partial(_subject, context))
+    port, prometheus = context.arguments.port, context.arguments.prometheus
+    return command.console(follower, context.admin_kubeconfig, context.for_this_cluster, port, prometheus)
+
+
+def _subject(context: Context, applied: Topology) -> Subject:
+    from hardway.console.chaosfaults import ChaosFaults
+    from hardway.console.localhosts import LocalHosts
+    from hardway.console.remote import MachineHosts
+
+    cluster = Cluster.settled(applied, context.state, context.arguments.topology)
+    topology = cluster.topology
+    return Subject(
+        topology=topology,
+        watcher=MachineHosts(topology) if topology.on_machines else LocalHosts(topology, context.state),
+        injector=ChaosFaults(cluster),
+        tracing=Tracing(topology, context.state, output.warn),
+        access=replace(context, topology=topology).access,
     )

@@ -6,16 +6,15 @@ import argparse
 import contextlib
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from apimachinery.columns import table
 from componentbase import interrupts
 from hardway.application import options as application_options
 from hardway.chaos import commands as faults
-from hardway.chaos import targets
+from hardway.chaos import machines, targets
 from hardway.chaos.catalogue import FAULTS, ONLY_IN_SCENARIOS, ONLY_SIMULATED, Entry
 from hardway.chaos.cluster import Cluster
-from hardway.chaos.real import remote as faults_on_machines
 from hardway.chaos.scenarios import schema
 from hardway.cli import commandline, output
 from hardway.cli.context import Context
@@ -36,7 +35,7 @@ def options(parser: argparse.ArgumentParser) -> None:
 
 def chaos(context: Context) -> int:
     if context.arguments.action == "list":
-        return _list_chaos(context.arguments)
+        return _list_chaos(context)
     if context.arguments.manifests:
         cluster = faults.cluster_of(context.topology, context.state, context.arguments)
         return _test_application(context.arguments, cluster)
@@ -107,36 +106,29 @@ def simulate(arguments: argparse.Namespace) -> int:
     return _with_output(arguments, lambda: commands.run(arguments))
 
 
-def chaos_on_machines(context: Context) -> int:
-    if context.arguments.action != "list":
-        return faults_on_machines.run(context.topology, context.arguments)
-    entries = [FAULTS[name] for name in faults_on_machines.BUILD]
-    rows = [(each.name, each.target, each.summary) for each in entries]
-    data = {"faults": list(map(_fault, entries)), "targets": [], "scenarios": []}
-    output.show(context.arguments, table(("FAULT", "STRIKES", "WHAT HAPPENS"), rows), data)
-    return 0
-
-
-def _list_chaos(arguments: argparse.Namespace) -> int:
+def _list_chaos(context: Context) -> int:
+    """List the faults, targets and scenarios that the cluster supports."""
+    is_local = not context.topology.on_machines
+    entries = [entry for entry in FAULTS.values() if is_local or entry.name in machines.UNDO]
+    simulated, in_scenarios = (ONLY_SIMULATED, ONLY_IN_SCENARIOS) if is_local else ((), ())
     selectors = [(name, meaning) for name, (meaning, _) in targets.SELECTORS.items()]
-    scenarios = [(each.name, each.title) for each in schema.shipped()]
-    tables = (
-        table(("FAULT", "STRIKES", "WHAT HAPPENS", "PARAMETERS"), list(map(_row, FAULTS.values()))),
-        table(("ONLY SIMULATED", "STRIKES", "WHAT HAPPENS", "PARAMETERS"), list(map(_row, ONLY_SIMULATED))),
-        table(
-            ("ONLY IN SCENARIOS", "STRIKES", "WHAT HAPPENS", "PARAMETERS"), list(map(_row, ONLY_IN_SCENARIOS))
-        ),
-        table(("TARGET", "MEANING, RESOLVED WHEN THE FAULT STARTS"), selectors),
-        table(("SCENARIO", "TITLE"), scenarios),
-    )
+    scenarios = [(each.name, each.title) for each in schema.shipped()] if is_local else []
+    columns = ("STRIKES", "WHAT HAPPENS", "PARAMETERS")
+    tables: list[tuple[Sequence[str], Sequence[Sequence[str]]]] = [
+        (("FAULT", *columns), list(map(_row, entries))),
+        (("ONLY SIMULATED", *columns), list(map(_row, simulated))),
+        (("ONLY IN SCENARIOS", *columns), list(map(_row, in_scenarios))),
+        (("TARGET", "MEANING, RESOLVED WHEN THE FAULT STARTS"), selectors),
+        (("SCENARIO", "TITLE"), scenarios),
+    ]
     data = {
-        "faults": list(map(_fault, FAULTS.values())),
-        "onlySimulated": list(map(_fault, ONLY_SIMULATED)),
-        "onlyInScenarios": list(map(_fault, ONLY_IN_SCENARIOS)),
+        "faults": list(map(_fault, entries)),
+        "onlySimulated": list(map(_fault, simulated)),
+        "onlyInScenarios": list(map(_fault, in_scenarios)),
         "targets": output.records(("NAME", "MEANING"), selectors),
         "scenarios": output.records(("NAME", "TITLE"), scenarios),
     }
-    output.show(arguments, "\n\n".join(tables), data)
+    output.show(context.arguments, "\n\n".join(table(header, rows) for header, rows in tables if rows), data)
     return 0
 
 

@@ -88,6 +88,7 @@ def down_on_machines(context: Context, word: str = "stop") -> int:
     others, given_up = [], _abandoned_machines(context)
     for host in given_up:
         print(f"{host.name}: skipped, because it is unreachable and no longer in the topology")
+    chaos.before_down(context.topology, context.state, context.arguments)
     with context.lock():
         if word == "stop":
             workers = [host for host in context.topology.by_role("worker") if host not in given_up]

@@ -149,11 +149,11 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
                 drills.options, drills.drill, drills.drill, bare=drills.drill,
                 reads=("list", "show")),
         Command("chaos", "inject faults, and check that no acknowledged write is lost",
-                chaos.options, chaos.chaos, chaos.chaos_on_machines, reads=("list",),
+                chaos.options, chaos.chaos, chaos.chaos, reads=("list",),
                 alone=chaos.simulate, is_alone=chaos.is_simulated, portable=True,
                 error_code=chaos.error_code),
         Command("console", "open a web page that shows the cluster and injects faults",
-                browser.console_options, browser.console, browser.console_on_machines),
+                browser.console_options, browser.console, browser.console),
     ),
     "Only for several machines": (
         Command("bundle", "write an archive for each machine, to install it without ssh",

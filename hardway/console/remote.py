@@ -9,7 +9,6 @@ import os
 import shlex
 import signal
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -17,20 +16,18 @@ from typing import Any
 from componentbase import tasks
 from deploy.access import unitstatus
 from deploy.access.etcdmember import Member, MemberStatus
-from deploy.access.host import HOST_ERRORS, HostUnreachable
+from deploy.access.host import HostUnreachable
 from deploy.machines import plan
 from deploy.machines.remote import Machine
 from deploy.machines.ssh import explain, reporting_line, user_of
 from deploy.plan.units import ETCDCTL
 from deploy.topology import Host, Topology
 from hardway.console import agent
-from hardway.console.faults import Data, Refused
 from hardway.console.watcher import Show
 from hardway.probes.units import HostUnits, with_pauses
 
 RETRY_INTERVAL = 5.0  # seconds to wait before reconnecting to a machine
 ASK = (*ETCDCTL, "--command-timeout=2s", "endpoint", "status", "-w", "json")
-KILL = "kill"
 
 
 class MachineHosts:
@@ -106,36 +103,3 @@ def _parse(host: Host, names: Sequence[str], reading: Mapping[str, Any]) -> tupl
         else:
             member = Member(host.name, error=(errors.strip().splitlines() or ["does not respond"])[-1][:160])
     return with_pauses(seen, reading["stopped"]), member
-
-
-@dataclass(frozen=True)
-class MachineFaults:
-    """Injects faults on remote machines. It can only kill daemons, which systemd then restarts."""
-
-    topology: Topology
-
-    def kinds(self) -> Sequence[Data]:
-        targets = [
-            f"{host.name}/{unit.name}"
-            for host in self.topology.hosts
-            for unit in plan.units(self.topology, host)
-        ]
-        about = "stop a daemon with SIGKILL; systemd starts it again"
-        return [{"name": KILL, "about": about, "duration": "none", "targets": targets, "settings": []}]
-
-    def active(self) -> Sequence[Data]:
-        return []
-
-    def inject(self, fault: str, target: str, seconds: float, settings: Mapping[str, str]) -> None:
-        if fault != KILL:
-            raise Refused(f"{fault}: not supported yet for a cluster on machines")
-        if target not in self.kinds()[0]["targets"]:
-            raise Refused(f"there is no daemon {target!r}")
-        host, _, unit = target.partition("/")
-        try:
-            Machine(self.topology.host(host)).signal(unit, signal.SIGKILL)
-        except HOST_ERRORS as error:
-            raise Refused(str(error)) from error
-
-    def undo(self, identifier: str) -> None:
-        raise Refused(f"no fault {identifier!r} is active")

@@ -15,6 +15,7 @@ from deploy import topology
 from deploy.access.control import Control, HostDown, Refused
 from deploy.bringup import clusters
 from deploy.bringup.plan import Plan
+from deploy.hosts.access import SimulatedHost
 from deploy.plan import sizes
 from deploy.plan.state import State
 from deploy.plan.units import Unit, unit_names
@@ -215,9 +216,26 @@ class Supervisors(dict[str, Supervisor]):
         return _not_running(self)
 
 
+@dataclass
+class _Host(SimulatedHost):
+    supervisors: Any = None
+
+    @property
+    def control(self) -> Supervisor:
+        return self.supervisors[self.host]
+
+    @property
+    def root(self) -> Path:
+        self.init_pid()
+        return self.supervisors.root(self.host)
+
+
 @dataclass(frozen=True)
 class _Cluster(Cluster):
     supervisors: Any = field(default=None, compare=False)
+
+    def host(self, name: str) -> _Host:
+        return _Host(self.topology, self.state, self.topology.host(name), self.supervisors)
 
     def control(self, host: str) -> Supervisor:
         return self.supervisors[host]

@@ -1,4 +1,4 @@
-"""Faults that kill, pause or restart daemons through each host's supervisor, which knows their PIDs."""
+"""Faults that kill, pause or restart daemons, on local hosts and on machines."""
 
 from __future__ import annotations
 
@@ -32,27 +32,27 @@ def each_unit(cluster: Layout, targets: tuple[Target, ...]) -> Iterator[tuple[st
 
 
 def stop(cluster: Cluster, host: str, unit: str, number: int = signal.SIGTERM) -> None:
-    """Stop a unit and wait until it has exited. Raises FaultError on timeout, or HostDown."""
-    cluster.control(host).call("stop", unit=unit, signal=int(number))
-    _wait_while_stopping(cluster, host, unit)
+    """Stop a unit and wait until it has exited. Raises HOST_ERRORS."""
+    cluster.host(host).stop_unit(unit, number)
 
 
 def _wait_while_stopping(cluster: Cluster, host: str, unit: str) -> None:
-    control = cluster.control(host)
-    if not polling.wait(lambda: control.units()[unit].phase is not Phase.STOPPING, STOP_TIMEOUT, POLL):
+    """Wait for a unit to exit, in case an earlier `stop` was interrupted."""
+    units = cluster.host(host).units
+    if not polling.wait(lambda: units()[unit].phase is not Phase.STOPPING, STOP_TIMEOUT, POLL):
         raise FaultError(f"{host}: {unit} did not stop in {STOP_TIMEOUT:.0f} s")
 
 
 def start(cluster: Cluster, host: str, unit: str, **changes: Any) -> None:
-    """Start a stopped unit. `changes` are passed to `Supervisor._command_start`."""
+    """Start a stopped unit of a local host. `changes` are passed to `Supervisor._command_start`."""
     cluster.control(host).call("start", unit=unit, **changes)
 
 
-def start_if_up(cluster: Cluster, host: str, unit: str, **changes: Any) -> None:
+def start_if_up(cluster: Cluster, host: str, unit: str) -> None:
     """Start a unit if its host is up. A host that is down starts all its units when it comes back."""
     with contextlib.suppress(HostDown):
-        _wait_while_stopping(cluster, host, unit)  # in case an earlier `stop` was interrupted
-        start(cluster, host, unit, **changes)
+        _wait_while_stopping(cluster, host, unit)
+        start(cluster, host, unit)
 
 
 def definition(cluster: Cluster, host: str, unit: str) -> Unit:
@@ -63,8 +63,8 @@ def definition(cluster: Cluster, host: str, unit: str) -> Unit:
 def start_as_before(cluster: Cluster, host: str, unit: str) -> None:
     """Start a unit if its host is up, under the same wrapper as before, which another fault may need."""
     with contextlib.suppress(HostDown):
-        wrap = definition(cluster, host, unit).wrap
-        start_if_up(cluster, host, unit, **({"wrap": wrap} if wrap else {}))
+        _wait_while_stopping(cluster, host, unit)
+        cluster.host(host).resume_unit(unit)
 
 
 def _stopped(name: str, cluster: Cluster, targets: tuple[Target, ...], apply: Callable[[], None]) -> Fault:
@@ -75,7 +75,7 @@ def _stopped(name: str, cluster: Cluster, targets: tuple[Target, ...], apply: Ca
             start_as_before(cluster, host, unit)
 
     def is_repaired() -> bool:
-        phases = (cluster.control(host).units()[unit].phase for host, unit in each_unit(cluster, targets))
+        phases = (cluster.host(host).units()[unit].phase for host, unit in each_unit(cluster, targets))
         return all(phase in (Phase.RUNNING, Phase.WAITING) for phase in phases)
 
     return Fault(name, apply, undo, is_repaired)
@@ -83,11 +83,11 @@ def _stopped(name: str, cluster: Cluster, targets: tuple[Target, ...], apply: Ca
 
 def _is_paused(cluster: Cluster, host: str, unit: str) -> bool:
     """Return True if SIGSTOP has stopped a unit's process, or will do so when its system call returns."""
-    if (pid := cluster.control(host).units()[unit].pid) is None:
+    if (pid := cluster.host(host).units()[unit].pid) is None:
         return False
-    process = cluster.root(host) / "proc" / str(pid)
-    pending = (process / "status").read_text().partition("\nShdPnd:")[2].split()[0]
-    states = (file.read_text().rpartition(") ")[2][:1] for file in process.glob("task/*/stat"))
+    read = cluster.host(host).read_process
+    pending = read(pid, "status").partition("\nShdPnd:")[2].split()[0]
+    states = (line.rpartition(") ")[2][:1] for line in read(pid, "task/*/stat").splitlines())
     return bool(int(pending, 16) >> (signal.SIGSTOP - 1) & 1) or "T" in states
 
 
@@ -99,7 +99,7 @@ def killed(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, o
 
     def apply() -> None:
         for host, unit in each_unit(cluster, targets):
-            cluster.control(host).call("stop", unit=unit, signal=int(signal.SIGKILL))
+            cluster.host(host).begin_stop(unit, signal.SIGKILL)
         for host, unit in each_unit(cluster, targets):  # signal all units first, then wait for each
             stop(cluster, host, unit, signal.SIGKILL)
 
@@ -110,8 +110,11 @@ def paused(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, o
     """Build a fault that pauses the units with SIGSTOP. Undoing it sends SIGCONT."""
 
     def send(host: str, unit: str, number: int) -> None:
-        with contextlib.suppress(Refused):  # a unit without a process cannot be frozen
-            cluster.control(host).call("signal", unit=unit, signal=number)
+        try:
+            cluster.host(host).signal(unit, number)
+        except Refused:
+            if cluster.host(host).units()[unit].pid is not None:  # without a process, nothing is frozen
+                cluster.host(host).signal(unit, number)  # it may have just started
 
     def apply() -> None:
         for host, unit in each_unit(cluster, targets):

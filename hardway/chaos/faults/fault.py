@@ -12,6 +12,7 @@ from types import TracebackType
 from typing import Any
 
 from deploy import ExpectedError
+from deploy.access.host import HOST_ERRORS
 from deploy.system import external
 
 
@@ -67,7 +68,7 @@ class Fault:
         try:
             self._apply()
         except BaseException:
-            with contextlib.suppress(FaultError, OSError):  # the first error is the useful one
+            with contextlib.suppress(FaultError, OSError, *HOST_ERRORS):  # the first error is the useful one
                 self.undo()
             raise
 

@@ -9,6 +9,8 @@ from typing import Literal, cast
 
 from componentbase import wellknown
 from deploy.access.control import HostDown
+from deploy.access.host import HOST_ERRORS
+from deploy.access.probes import Place
 from deploy.plan import configs
 from hardway.chaos.cluster import Cluster, Layout, hosts_of
 from hardway.chaos.faults.fault import Fault, FaultError, NothingToBreak
@@ -25,6 +27,16 @@ def namespace(cluster: Cluster, host: str) -> str:
         return cluster.network(host)
     except HostDown:
         return NOWHERE
+
+
+def _place(cluster: Cluster, host: str) -> Place:
+    """Return where a host's packet filter is: on a machine, or in a local host's network namespace."""
+    return cluster.host(host) if cluster.topology.on_machines else namespace(cluster, host)
+
+
+def table_name(key: str) -> str:
+    """Return the name of a fault's nftables table."""
+    return f"chaos_{key}"
 
 
 def others(cluster: Layout, side: Iterable[str], wanted: str) -> tuple[str, ...]:
@@ -53,10 +65,24 @@ def addresses(cluster: Cluster, hosts: Iterable[str], *, router: bool) -> list[s
 def _pod_ranges(cluster: Cluster, host: str) -> list[str]:
     """Return a worker's pod CIDR in each IP family, read from its CNI configuration."""
     try:
-        text = (cluster.root(host) / configs.CNI_CONF.lstrip("/")).read_text()
-    except (OSError, HostDown):
+        text = cluster.host(host).read_config(configs.CNI_CONF)
+    except HOST_ERRORS:
+        return []
+    if text is None:
         return []
     return [ranges[0]["subnet"] for ranges in json.loads(text)["plugins"][0]["ipam"]["ranges"]]
+
+
+def _peers(cluster: Cluster, side: Sequence[str], wanted: str) -> tuple[list[str], bool]:
+    """Return the addresses that the hosts in `side` are cut off from, and False.
+
+    Machines can have neighbours that the topology does not list, such as workers that joined with a token.
+    For `everyone`, the result is therefore the side's own addresses and True, which means all others.
+    """
+    far = others(cluster, side, wanted)
+    if wanted == "everyone" and cluster.topology.on_machines:
+        return addresses(cluster, side, router=False), True
+    return addresses(cluster, far, router=wanted == "everyone"), False
 
 
 def partitioned(
@@ -71,10 +97,10 @@ def partitioned(
     direction = cast(Literal["both", "in", "out"], values["direction"])
 
     def cut(host: str, table: str) -> Fault:
-        far = others(cluster, [host] if values["sides"] == "apart" else side, wanted)
-        peers = addresses(cluster, far, router=wanted == "everyone")
-        where = namespace(cluster, host)
-        return network.partitioned(where, peers=peers, ports=ports, direction=direction, table=table)
+        peers, invert = _peers(cluster, [host] if values["sides"] == "apart" else side, wanted)
+        return network.partitioned(
+            _place(cluster, host), peers=peers, invert=invert, ports=ports, direction=direction, table=table
+        )
 
     return _tables("partition", cluster, side, key, cut)
 
@@ -86,7 +112,7 @@ def _tables(
 
     Undoing it needs only the table's name, because the peers may be gone by then.
     """
-    table = f"chaos_{key}"
+    table = table_name(key)
 
     def apply() -> None:
         for fault in [make(host, table) for host in hosts]:
@@ -94,10 +120,10 @@ def _tables(
 
     def undo() -> None:
         for host in hosts:
-            network.delete_table(namespace(cluster, host), table)
+            network.delete_table(_place(cluster, host), table)
 
     def is_repaired() -> bool:
-        return not any(network.has_table(cluster.network(host), table) for host in hosts)
+        return not any(network.has_table(_place(cluster, host), table) for host in hosts)
 
     return Fault(name, apply, undo, is_repaired)
 
@@ -113,8 +139,8 @@ def lossy(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, ob
     wanted, percent = str(values["from"]), float(str(values["percent"]))
 
     def drop(host: str, table: str) -> Fault:
-        peers = addresses(cluster, others(cluster, [host], wanted), router=wanted == "everyone")
-        return network.lossy(namespace(cluster, host), percent, peers=peers, table=table)
+        peers, invert = _peers(cluster, [host], wanted)
+        return network.lossy(_place(cluster, host), percent, peers=peers, invert=invert, table=table)
 
     return _tables("loss", cluster, [targets[0].host], key, drop)
 
@@ -142,7 +168,7 @@ def stalled(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, 
             raise FaultError(f"stall: {target} has no connection to port {port}")
         return stall.choose(candidates, str(values["connection"]))
 
-    return stall.stalled(where, find, f"chaos_{key}")
+    return stall.stalled(where, find, table_name(key))
 
 
 def _open_files(cluster: Cluster, target: Target) -> set[str]:

@@ -16,7 +16,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass, field, replace
 
 from apimachinery.errors import StatusError
-from deploy.access.control import HostDown, Refused
+from deploy.access.host import HOST_ERRORS
 from hardway.chaos import targets
 from hardway.chaos.catalogue import CLUSTER, MAINTENANCE
 from hardway.chaos.checks.record import NOT_UNDONE, Run, Strike
@@ -30,7 +30,7 @@ from kubeclient.rest import ConnectionFailed
 
 POLL = 0.1
 OVERLAP_TIMEOUT, OVERLAP_POLL = 20.0, 0.25
-INJECTING = (FaultError, HostDown, Refused, OSError, ValueError, StatusError, ConnectionFailed)
+INJECTING = (FaultError, *HOST_ERRORS, OSError, ValueError, StatusError, ConnectionFailed)
 Say = Callable[[str], None]
 
 

@@ -333,7 +333,7 @@ def test_hosts_that_are_up_are_not_powered_on_again(unwatched):
 
 def test_a_partition_covers_the_pods_of_a_peer_and_the_router_only_on_request(hosts):
     cluster = hosts.cluster
-    file = hosts.root("worker-0") / links.configs.CNI_CONF.lstrip("/")
+    file = hosts.state.host("worker-0") / links.configs.CNI_CONF.lstrip("/")
     file.parent.mkdir(parents=True)
     file.write_text(json.dumps({"plugins": [{"ipam": {"ranges": [[{"subnet": "10.200.0.0/24"}]]}}]}))
     peers = [cluster.address("worker-0"), "10.200.0.0/24", cluster.address("worker-1")]

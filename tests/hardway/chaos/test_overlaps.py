@@ -14,8 +14,8 @@ from hardway.chaos.catalogue import FAULTS
 from hardway.chaos.faults import hosts as host_faults
 from hardway.chaos.overlaps import Overlap, Use
 from hardway.chaos.targets import Target
+from hardway.console.chaosfaults import ChaosFaults
 from hardway.console.faults import Refused
-from hardway.console.localfaults import LocalFaults
 from tests.hardway.supervisors import Supervisors
 from tests.support import virtualsleep
 
@@ -87,7 +87,7 @@ def test_a_prepared_disk_leaves_the_process_to_other_faults(hosts, second, part)
 
 
 def test_a_double_click_in_the_console_corrupts_the_log_once(hosts):
-    console = LocalFaults(hosts.cluster)
+    console = ChaosFaults(hosts.cluster)
     console.inject("corrupt-wal", HOST, 10, {})
     (listed,) = console.active()
     with pytest.raises(Refused, match=f"`corrupt-wal {MEMBER}` has already changed .* {listed['id']}"):
@@ -97,7 +97,7 @@ def test_a_double_click_in_the_console_corrupts_the_log_once(hosts):
 
 
 def test_the_console_offers_no_target_that_an_active_fault_blocks(hosts):
-    console = LocalFaults(hosts.cluster)
+    console = ChaosFaults(hosts.cluster)
 
     def offered(fault):
         return next(kind["targets"] for kind in console.kinds() if kind["name"] == fault)

@@ -21,8 +21,8 @@ from deploy.plan import sizes
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, Topology, load
 from hardway.chaos.cluster import Cluster
+from hardway.console.chaosfaults import ChaosFaults
 from hardway.console.faults import Data, Refused
-from hardway.console.localfaults import LocalFaults
 from hardway.console.localhosts import LocalHosts
 from hardway.console.server import Console
 from hardway.console.sources import Sources
@@ -69,7 +69,7 @@ def event(uid: str, version: int, message: str) -> Data:
 class Faults:
     """Offers the real faults, and only records them. An injection lasts until `may_finish` is set."""
 
-    real: LocalFaults
+    real: ChaosFaults
 
     def __init__(self) -> None:
         self.injected: list[tuple[str, str, float, dict[str, str]]] = []
@@ -127,7 +127,7 @@ class Stage(contextlib.ExitStack):
         self.observe(0, *(member(number, leader=0) for number in range(3)))
 
     def _connect(self, topology: Topology) -> Subject:
-        self.faults.real = LocalFaults(Cluster(topology, self.state, FILE))
+        self.faults.real = ChaosFaults(Cluster(topology, self.state, FILE))
         return Subject(
             topology=topology,
             watcher=LocalHosts(topology, self.state, self.hosts),

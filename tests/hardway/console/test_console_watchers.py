@@ -17,10 +17,9 @@ from deploy.topology import Host
 from hardway.chaos.catalogue import FAULTS
 from hardway.chaos.cluster import Cluster
 from hardway.console import view
-from hardway.console.faults import Refused
-from hardway.console.localfaults import LocalFaults
+from hardway.console.chaosfaults import ChaosFaults
 from hardway.console.localhosts import LocalHosts
-from hardway.console.remote import MachineFaults, MachineHosts
+from hardway.console.remote import MachineHosts
 from tests.hardway.status.machines import RunningMachines
 from tests.hardway.status.world import LAB, SMALL, World
 from tests.support.polling import poll_async
@@ -86,23 +85,6 @@ def test_programs_that_fail_on_a_machine(machines: RunningMachines) -> None:
     assert member == {"host": "controller-0", "role": "unreachable", "error": "is not there"}
 
 
-def test_daemons_on_machines_can_be_killed(machines: RunningMachines) -> None:
-    folder = machines.folder("controller-0")
-    machines.program(folder / "systemctl", '#!/bin/sh\necho "$@" >> said\n')
-    machines.unplug("worker-0")
-    faults = MachineFaults(machines.topology)
-    assert "controller-0/etcdlite" in faults.kinds()[0]["targets"]
-    faults.inject("kill", "controller-0/etcdlite", 0, {})
-    for fault, target, cause in (
-        ("freeze", "controller-0/etcdlite", "freeze: not supported"),
-        ("kill", "controller-0/; reboot", "there is no daemon"),
-        ("kill", "worker-0/kubelet", "worker-0: it is not reachable"),
-    ):
-        with pytest.raises(Refused, match=cause):
-            faults.inject(fault, target, 0, {})
-    assert (folder / "said").read_text() == "kill --kill-who=main --signal=9 etcdlite\n"
-
-
 async def first_results(watcher: LocalHosts, count: int) -> list[Member]:
     """Watch until this many members have a result."""
     found: dict[str, Member] = {}
@@ -131,7 +113,7 @@ def test_a_member_that_hangs_does_not_delay_the_others(
 
 def test_only_targets_that_a_fault_accepts_are_offered(tmp_path: Path) -> None:
     cluster = Cluster(SMALL, State("lab", tmp_path), tmp_path / "topology.yaml")
-    targets = {kind["name"]: kind["targets"] for kind in LocalFaults(cluster).kinds()}
+    targets = {kind["name"]: kind["targets"] for kind in ChaosFaults(cluster).kinds()}
     assert list(targets) == list(FAULTS)
     assert targets["certificate"] == ["controller-0/etcdlite", "controller-0/apiserver", "worker-0/kubelet"]
     assert (targets["disk-full"], targets["replace-member"]) == (["controller-0/etcdlite"], [])

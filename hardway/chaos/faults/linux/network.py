@@ -6,17 +6,21 @@ rewrite them. Packets are dropped silently, as by a pulled cable. Connections st
 continue afterwards.
 
 A namespace is given by its path: `/proc/<pid>/ns/net` or a file on which it is mounted. Programs run inside
-it with nsenter(1), so any thread may call these functions.
+it with nsenter(1), so any thread may call these functions. The faults that drop packets also accept a remote
+machine in place of a path, and then spare its ssh port.
 """
 
 from __future__ import annotations
 
 import itertools
 import os
-from collections.abc import Iterable
+import subprocess
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Literal
 
+from deploy.access.host import ClusterHost
+from deploy.access.probes import Place
 from hardway.chaos.faults.fault import Fault, FaultError, run_program
 
 Direction = Literal["both", "in", "out"]
@@ -28,11 +32,23 @@ NEIGHBOUR_DISCOVERY = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert }"
 _numbers = itertools.count()
 
 
-def run_inside(namespace: str | Path, *command: str, feed: str = "") -> str:
+def run_inside(namespace: Place, *command: str, feed: str = "") -> str:
     """Run a program in the network namespace and return its output. Raises FaultError if it fails."""
+    if isinstance(namespace, ClusterHost):
+        return _run_on(namespace, command, feed)
     refuse_own(namespace)
     argv = ["nsenter", f"--net={namespace}", "--", *command]
     return run_program(argv, TIMEOUT, f"{' '.join(command)} in {namespace}", stdin=feed)
+
+
+def _run_on(machine: ClusterHost, command: Sequence[str], feed: str) -> str:
+    try:
+        done = machine.run(command, feed, TIMEOUT)
+    except subprocess.TimeoutExpired:
+        raise FaultError(f"{machine.host}: {command[0]} did not finish in {TIMEOUT:g} s") from None
+    if done.returncode != 0:
+        raise FaultError(f"{machine.host}: {' '.join(command)}: {done.stderr.strip()}")
+    return done.stdout
 
 
 def refuse_own(namespace: str | Path) -> None:
@@ -49,32 +65,36 @@ def refuse_own(namespace: str | Path) -> None:
 
 
 def partitioned(
-    namespace: str | Path,
+    namespace: Place,
     *,
     peers: Iterable[str] | None = None,
+    invert: bool = False,
     ports: Iterable[int] = (),
     direction: Direction = "both",
     table: str | None = None,
 ) -> Fault:
     """Build a fault that drops packets between this namespace and `peers`.
 
-    `peers` are addresses or networks, and None means all of them. With `ports`, only TCP traffic from or to
-    these ports is dropped. For example, etcd's peer port (2380) blocks consensus but not clients. The
-    direction `in` drops only incoming packets and `out` only outgoing packets, which makes a one-way link.
+    `peers` are addresses or networks, and None means all of them. With `invert`, the fault affects all
+    addresses except these. With `ports`, only TCP traffic from or to these ports is dropped. For example,
+    etcd's peer port (2380) blocks consensus but not clients.
+
+    The direction `in` drops only incoming packets and `out` only outgoing packets, for a one-way link.
     Loopback traffic is never dropped, but packets forwarded for pods are. `table` is the name of the nftables
     table, with which another process can rebuild the fault and undo it.
     """
-    rules = _rules(peers, ports, direction, "drop")
+    rules = _rules(peers, ports, direction, "drop", invert=invert)
     return _filtered(
         f"partition ({direction}) of {namespace} from {_format_peers(peers, ports)}", namespace, rules, table
     )
 
 
 def lossy(
-    namespace: str | Path,
+    namespace: Place,
     percent: float,
     *,
     peers: Iterable[str] | None = None,
+    invert: bool = False,
     ports: Iterable[int] = (),
     direction: Direction = "both",
     table: str | None = None,
@@ -86,7 +106,7 @@ def lossy(
     if not 0 < percent < 100:
         raise ValueError(f"percent must be between 0 and 100, not {percent}")
     verdict = f"numgen random mod 10000 < {round(percent * 100)} drop"
-    rules = _rules(peers, ports, direction, verdict)
+    rules = _rules(peers, ports, direction, verdict, invert=invert)
     return _filtered(
         f"loss of {percent:g} % ({direction}) of {namespace} with {_format_peers(peers, ports)}",
         namespace,
@@ -129,7 +149,7 @@ def _format_peers(peers: Iterable[str] | None, ports: Iterable[int]) -> str:
 
 
 def _rules(
-    peers: Iterable[str] | None, ports: Iterable[int], direction: Direction, verdict: str
+    peers: Iterable[str] | None, ports: Iterable[int], direction: Direction, verdict: str, *, invert: bool
 ) -> dict[str, list[str]]:
     """Return the nftables rules for each hook, each ending in `verdict`.
 
@@ -142,6 +162,7 @@ def _rules(
     services = ["tcp dport", "tcp sport"] if port_set else [""]
 
     def lines(field: str) -> list[str]:
+        field += " !=" if invert else ""
         of_peers = [f"{header} {field} {{ {', '.join(each)} }} " for header, each in by_header.items()]
         of_ports = [f"{service} {{ {port_set} }} " if service else "" for service in services]
         return [who + what + verdict for who in ([""] if peers is None else of_peers) for what in of_ports]
@@ -171,8 +192,11 @@ def ruleset(table: str, rules: dict[str, list[str]]) -> str:
     return f"table inet {table} {{\n" + "".join(chains) + "}\n"
 
 
-def _filtered(name: str, namespace: str | Path, rules: dict[str, list[str]], table: str | None) -> Fault:
+def _filtered(name: str, namespace: Place, rules: dict[str, list[str]], table: str | None) -> Fault:
     table = table or f"fault_{os.getpid()}_{next(_numbers)}"
+    if isinstance(namespace, ClusterHost) and namespace.ssh_port:
+        rules["input"].insert(0, f"tcp dport {namespace.ssh_port} accept")
+        rules["output"].insert(0, f"tcp sport {namespace.ssh_port} accept")
 
     def apply() -> None:
         run_inside(namespace, "nft", "-f", "-", feed=ruleset(table, rules))
@@ -180,11 +204,12 @@ def _filtered(name: str, namespace: str | Path, rules: dict[str, list[str]], tab
     return Fault(name, apply, lambda: delete_table(namespace, table))
 
 
-def has_table(namespace: str | Path, table: str, family: str = "inet") -> bool:
+def has_table(namespace: Place, table: str, family: str = "inet") -> bool:
     """Return True if a network namespace has this nftables table. Raises FaultError."""
     return f"table {family} {table}" in run_inside(namespace, "nft", "list", "tables").splitlines()
 
 
-def delete_table(namespace: str | Path, table: str, family: str = "inet") -> None:
-    if Path(namespace).exists() and has_table(namespace, table, family):
+def delete_table(namespace: Place, table: str, family: str = "inet") -> None:
+    exists = isinstance(namespace, ClusterHost) or Path(namespace).exists()
+    if exists and has_table(namespace, table, family):
         run_inside(namespace, "nft", "delete", "table", family, table)

@@ -83,7 +83,7 @@ def etcd(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Etcd]:
     monkeypatch.setattr(disks, "data", lambda cluster, host: tmp_path / "data")
     monkeypatch.setattr(daemons, "stop", made.stop)
     monkeypatch.setattr(daemons, "start", made.start)
-    monkeypatch.setattr(daemons, "start_if_up", made.start)
+    monkeypatch.setattr(daemons, "start_as_before", made.start)
     monkeypatch.setattr(daemons, "definition", lambda *_: SimpleNamespace(wrap=()))
     with skipped_sleeps():
         yield made

@@ -1,4 +1,4 @@
-"""Adapts the faults of `hardway chaos` to the console's FaultInjector interface, for a local cluster."""
+"""Adapts the faults of `hardway chaos` to the console's FaultInjector interface."""
 
 from __future__ import annotations
 
@@ -7,9 +7,8 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from deploy.access.control import HostDown
-from deploy.access.control import Refused as SupervisorRefused
-from hardway.chaos import active, catalogue
+from deploy.access.host import HOST_ERRORS
+from hardway.chaos import active, catalogue, machines
 from hardway.chaos.catalogue import CLUSTER, FAULTS, MEMBER, Entry
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.faults.fault import FaultError
@@ -17,7 +16,7 @@ from hardway.chaos.targets import Target
 from hardway.console.faults import ALL, Data, Refused
 
 # CatalogueError, TargetError and TopologyError are ValueErrors.
-EXPECTED = (ValueError, FaultError, HostDown, SupervisorRefused, OSError)
+EXPECTED = (ValueError, FaultError, *HOST_ERRORS, OSError)
 # One-off faults; with a duration, the daemon stays down for that long.
 OPTIONAL_DURATION = ("kill", "balancer")
 # These faults refuse some targets when they are built, whatever the state of the cluster is.
@@ -29,8 +28,8 @@ def _duration(entry: Entry) -> str:
 
 
 @dataclass(frozen=True)
-class LocalFaults:
-    """Injects the console's faults into a local cluster.
+class ChaosFaults:
+    """Injects the console's faults into a cluster.
 
     A fault can outlive the console that started it, so each has a duration after which the watchdog undoes
     it.
@@ -61,14 +60,16 @@ class LocalFaults:
                 ],
             }
             for entry in FAULTS.values()
+            if entry.name in self._targets
         ]
 
     @cached_property
     def _targets(self) -> dict[str, Sequence[Target | None]]:
-        """The targets that each fault accepts in a healthy cluster. None stands for the whole cluster."""
+        """The targets that each supported fault accepts in a healthy cluster. None means all hosts."""
         return {
             entry.name: [None] if entry.target == CLUSTER else self._accepted(entry)
             for entry in FAULTS.values()
+            if machines.supports(self.cluster, entry.name)
         }
 
     def _accepted(self, entry: Entry) -> list[Target]:
