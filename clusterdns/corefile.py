@@ -10,8 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-import re2
-from dnslib import QTYPE
+import dns.rdatatype
 
 from clusterdns import caddyfile, querylog, template
 from clusterdns.caddyfile import CorefileError, Directive
@@ -409,6 +408,8 @@ def _replacement(kind: str, old: str, new: str) -> Replacement:
 
 def _expression(text: str) -> Any:
     """Compile a regular expression. They are those of Go, which never backtrack."""
+    import re2  # few Corefiles have a regular expression, and the import takes 8 ms
+
     quiet = re2.Options()
     quiet.log_errors = False
     try:
@@ -418,7 +419,7 @@ def _expression(text: str) -> Any:
 
 
 def _record_type(word: str) -> str:
-    if word.upper() not in QTYPE.reverse:
+    if word.upper() not in set(dns.rdatatype.RdataType.__members__) - {"NONE", "TYPE0"}:
         raise ValueError(f"invalid type {word[:200]!r}")
     return word.upper()
 

@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from dnslib import QTYPE
-
 from clusterdns import wire
 
 COMMON = (
@@ -28,20 +26,19 @@ class LogRule(NamedTuple):
 
 def line(template: str, query: wire.Query, response: bytes, client: tuple[str, int], seconds: float) -> str:
     """Unknown placeholders stay as they are. Those for metadata are empty, as without that plugin."""
-    sizes = [record.edns_len for record in query.message.ar if record.rtype == QTYPE.OPT]
     bits = int.from_bytes(response[2:4], "big")
     values = {
         "remote": f"[{client[0]}]" if ":" in client[0] else client[0],
         "port": client[1],
-        ">id": query.message.header.id,
-        ">opcode": query.message.header.opcode,
+        ">id": query.id,
+        ">opcode": 0,  # other opcodes are refused
         "type": query.type,
-        "class": "IN" if query.message.q.qclass == 1 else "ANY",
-        "name": query.name.lower().replace('"', '\\"'),
+        "class": query.question.rdclass.name,
+        "name": query.name.lower(),
         "proto": "tcp" if query.tcp else "udp",
         "size": len(query.data),
         ">do": str(query.wants_dnssec).lower(),
-        ">bufsize": 65_535 if query.tcp else max([wire.MIN_UDP, *sizes]),
+        ">bufsize": 65_535 if query.tcp else max(wire.MIN_UDP, query.edns_size or 0),
         "rcode": wire.rcode_of(response),
         ">rflags": ",".join(name for name, bit in _FLAGS.items() if bits >> bit & 1),
         "rsize": len(response),

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from dnslib import QTYPE, RR
+from dns.rdatatype import CNAME
+from dns.rrset import RRset
 
 from clusterdns import zonefile
 from clusterdns.config import Template, zone_of
@@ -61,12 +62,12 @@ def _response(template: Template, query: Query, zone: str, matched: Any) -> Resp
         "Type": template.type if query.type == "ANY" else query.type,
     }
     answers = _records(template.answer, fields)
-    aliases = [str(each.rdata.label) for each in answers if each.rtype == QTYPE.CNAME]
+    aliases = [str(each[0].target) for each in answers if each.rdtype == CNAME]
     target = aliases[-1] if aliases and query.type in ("A", "AAAA") else ""
     authority, additional = _records(template.authority, fields), _records(template.additional, fields)
     return Response(template.rcode, answers, authority, additional, target)
 
 
-def _records(texts: Iterable[str], fields: dict[str, Any]) -> list[RR]:
+def _records(texts: Iterable[str], fields: dict[str, Any]) -> list[RRset]:
     """Each text gives at most one record, as in CoreDNS."""
     return [record for text in texts for record in zonefile.parse(gotemplate.render(text, fields))[:1]]

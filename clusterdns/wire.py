@@ -1,27 +1,37 @@
-"""Converts DNS messages to queries, and records to messages. Pure."""
+"""Converts DNS messages to queries, and records to messages. Pure.
+
+Each RRset here holds one record, so records keep their order and their own TTL, and a message can be cut
+after any of them.
+"""
 
 from __future__ import annotations
 
-import struct
-from bisect import bisect_right
-from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
-from itertools import chain
+import functools
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-import dnslib
-from dnslib import QTYPE, RCODE, RR, DNSHeader, DNSRecord
+import dns.exception
+import dns.message
+import dns.name
+import dns.opcode
+import dns.rcode
+import dns.rdata
+import dns.rdatatype
+import dns.rrset
+from dns.flags import AA, DO, QR, RA, RD, TC, Flag
+from dns.message import Message
+from dns.rdataclass import ANY, IN
+from dns.rrset import RRset
 
-from clusterdns.records import Record, Result, Soa, Srv, Status
+from clusterdns.records import Record, Result, Status
 
-LONGEST_NAME = 255  # bytes on the wire, with the root's empty label
 MAX_TCP = 65_535
 MIN_UDP = 512
 MAX_UDP = 1232
 """The largest response in one datagram, even if the client accepts more (DNS flag day 2020)."""
-_HEADER = struct.Struct(">6H")
-_TRUNCATED = 0x0200  # the flag TC
-_LAST_POINTER = 0x3FFF  # a compression pointer has 14 bits
+_HEADER_SIZE = 12
+_SHORTEST_RECORD = 12  # bytes
+_RCODES = tuple(dns.rcode.to_text(dns.rcode.Rcode.make(number)) for number in range(16))
 
 
 class BadQuery(Exception):
@@ -32,174 +42,170 @@ class BadQuery(Exception):
         self.reply = reply
 
 
-@dataclass(frozen=True, slots=True)
-class Query:
-    """One question. `udp_size` is the client's limit for a datagram; `message` is the parsed `data`."""
+class Query(NamedTuple):
+    """One question. `edns_size` is the limit for a datagram that the client has announced, if any."""
 
     name: str
     type: str
-    udp_size: int
-    message: DNSRecord
-    data: bytes
-    tcp: bool
+    question: RRset
+    edns_size: int | None
+    wants_dnssec: bool
+    data: bytes = b""
+    tcp: bool = False
+
+    @property
+    def id(self) -> int:
+        return int.from_bytes(self.data[:2])
 
     @property
     def limit(self) -> int:
         """The most bytes of a response."""
-        return MAX_TCP if self.tcp else self.udp_size
-
-    @property
-    def wants_dnssec(self) -> bool:
-        return any(record.rtype == QTYPE.OPT and record.edns_do for record in self.message.ar)
+        return MAX_TCP if self.tcp else min(MAX_UDP, max(MIN_UDP, self.edns_size or 0))
 
 
 class Response(NamedTuple):
     """The records of a template or a zone file. `target` is that of a CNAME which is still to be resolved."""
 
     rcode: str = "NOERROR"
-    answers: Sequence[RR] = ()
-    authority: Sequence[RR] = ()
-    additional: Sequence[RR] = ()
+    answers: Sequence[RRset] = ()
+    authority: Sequence[RRset] = ()
+    additional: Sequence[RRset] = ()
     target: str = ""
     authoritative: bool = True
 
 
 def parse(data: bytes, *, tcp: bool = False) -> Query:
-    """Parse a query. Raises BadQuery, with the reply FORMERR or NOTIMP if the header is readable."""
+    """Parse a query. Raises BadQuery, with the reply FORMERR, NOTIMP or BADVERS if the header is readable."""
     try:
-        message = DNSRecord.parse(data)
-    except Exception as error:
-        # dnslib raises several types, some of them not its own, for malformed messages.
-        raise BadQuery(_header_only(data, RCODE.FORMERR)) from error
-    header = message.header
-    if header.qr:
-        # Two servers could respond to each other's responses for ever.
+        query = (_remembered_query if len(data) <= MIN_UDP else _query)(bytes(2) + data[2:])
+    except BadQuery as error:
+        raise BadQuery(error.reply and data[:2] + error.reply[2:]) from error.__cause__
+    return query._replace(data=data, tcp=tcp)
+
+
+def _query(data: bytes) -> Query:
+    flags = int.from_bytes(data[2:4])
+    if len(data) < _HEADER_SIZE or flags & QR:  # two servers could respond to each other's responses for ever
         raise BadQuery(None)
-    if header.opcode != 0:
-        raise BadQuery(_header_only(data, RCODE.NOTIMP))
-    if len(message.questions) != 1 or message.q.qclass not in (1, 255):
-        raise BadQuery(_header_only(data, RCODE.FORMERR))
-    labels = message.q.qname.label
-    if sum(len(label) + 1 for label in labels) >= LONGEST_NAME or any(len(label) > 63 for label in labels):
-        raise BadQuery(_header_only(data, RCODE.FORMERR))
-    options = [rr for rr in message.ar if rr.rtype == QTYPE.OPT]
-    if len(options) > 1:
-        raise BadQuery(_header_only(data, RCODE.FORMERR))
-    if options and options[0].edns_ver != 0:
-        raise BadQuery(_bad_version(message))
-    size = options[0].edns_len if options else MIN_UDP
-    name = str(message.q.qname)
-    return Query(name, str(QTYPE[message.q.qtype]), min(MAX_UDP, max(MIN_UDP, size)), message, data, tcp)
-
-
-def _header_only(data: bytes, rcode: int) -> bytes | None:
-    if len(data) < 12 or data[2] & 0x80:
-        return None
-    identity = int.from_bytes(data[:2], "big")
-    header = DNSHeader(id=identity, qr=1, opcode=(data[2] >> 3) & 0x0F, rcode=rcode)
-    return bytes(DNSRecord(header).pack())
-
-
-def _bad_version(message: DNSRecord) -> bytes:
-    """BADVERS, whose upper bits are in the OPT record (RFC 6891 6.1.3)."""
-    header = DNSHeader(id=message.header.id, qr=1, rd=message.header.rd, rcode=0)
-    reply = DNSRecord(header, q=message.q)
-    reply.add_ar(dnslib.EDNS0(udp_len=MAX_UDP, ext_rcode=1))
-    return bytes(reply.pack())
-
-
-def respond(query: Query, result: Result) -> DNSRecord:
-    """An authoritative response."""
-    rcode = RCODE.NXDOMAIN if result.status is Status.NO_SUCH_NAME else RCODE.NOERROR
-    message = _reply(query, rcode, authoritative=True)
-    message.add_answer(*_rrs(result.answers))
-    message.add_auth(*_rrs(result.authority))
-    message.add_ar(*_rrs(result.additional))
-    return message
-
-
-def message_of(query: Query, response: Response, of_target: bytes = b"") -> DNSRecord:
-    """Make the message of a response, with the answers for its target. Raises BadQuery."""
-    message = _reply(query, getattr(RCODE, response.rcode), authoritative=response.authoritative)
-    message.add_answer(*response.answers)
-    message.add_auth(*response.authority)
-    message.add_ar(*response.additional)
-    if of_target:
-        rest = _parse_response(of_target)
-        message.header.tc = rest.header.tc
-        message.add_answer(*rest.rr)
-    return message
-
-
-def failure(query: Query, rcode: str) -> DNSRecord:
-    """An empty response with this rcode, such as SERVFAIL or REFUSED."""
-    return _reply(query, getattr(RCODE, rcode), authoritative=False)
-
-
-def _reply(query: Query, rcode: int, *, authoritative: bool) -> DNSRecord:
-    queried = query.message.header
-    header = DNSHeader(id=queried.id, qr=1, aa=int(authoritative), rd=queried.rd, ra=1, rcode=rcode)
-    message = DNSRecord(header, q=query.message.q)
-    if any(rr.rtype == QTYPE.OPT for rr in query.message.ar):
-        message.add_ar(dnslib.EDNS0(udp_len=MAX_UDP))
-    return message
-
-
-def completed(query: Query, result: Result, rest: bytes) -> DNSRecord:
-    """Our CNAME, together with the response for its target. Raises BadQuery."""
-    upstream = _parse_response(rest)
-    message = _reply(query, upstream.header.rcode, authoritative=True)
-    message.header.tc = upstream.header.tc
-    message.add_answer(*_rrs(result.answers), *upstream.rr)
-    message.add_auth(*(rr for rr in upstream.auth if rr.rtype == QTYPE.SOA))
-    return message
-
-
-def _parse_response(data: bytes) -> DNSRecord:
+    if dns.opcode.from_flags(flags) != dns.opcode.QUERY:
+        raise BadQuery(_header_only(flags, dns.rcode.NOTIMP))
     try:
-        return DNSRecord.parse(data)
-    except Exception as error:
+        message = _message(data)
+    except BadQuery as error:
+        raise BadQuery(_header_only(flags, dns.rcode.FORMERR)) from error.__cause__
+    if len(message.question) != 1 or message.question[0].rdclass not in (IN, ANY):
+        raise BadQuery(_header_only(flags, dns.rcode.FORMERR))
+    [asked] = message.question
+    size = message.payload if message.opt else None
+    query = Query(
+        str(asked.name), dns.rdatatype.to_text(asked.rdtype), asked, size, bool(message.ednsflags & DO), data
+    )
+    if message.edns > 0:
+        raise BadQuery(pack(failure(query, "BADVERS")))
+    return query
+
+
+# A forwarded query is parsed even if its response is cached, and parsing would take most of that time.
+_remembered_query = functools.lru_cache(maxsize=4096)(_query)
+
+
+def _message(data: bytes) -> Message:
+    try:
+        return dns.message.from_wire(data, keyring=False, one_rr_per_rrset=True, ignore_trailing=True)
+    except (dns.exception.DNSException, ValueError) as error:
+        raise BadQuery(None) from error
+
+
+def _header_only(flags: int, rcode: dns.rcode.Rcode) -> bytes:
+    message = Message(id=0)
+    message.flags = QR
+    message.set_opcode(dns.opcode.from_flags(flags))
+    message.set_rcode(rcode)
+    return pack(message)
+
+
+def respond(query: Query, result: Result) -> Message:
+    """An authoritative response."""
+    rcode = "NXDOMAIN" if result.status is Status.NO_SUCH_NAME else "NOERROR"
+    message = _reply(query, rcode, authoritative=True)
+    message.answer = _rrsets(query, result.answers)
+    message.authority = _rrsets(query, result.authority)
+    message.additional = _rrsets(query, result.additional)
+    return message
+
+
+def message_of(query: Query, response: Response, of_target: bytes = b"") -> Message:
+    """Make the message of a response, with the answers for its target. Raises BadQuery."""
+    message = _reply(query, response.rcode, authoritative=response.authoritative)
+    message.answer += response.answers
+    message.authority += response.authority
+    message.additional += response.additional
+    if of_target:
+        rest = _message(of_target)
+        message.flags |= rest.flags & TC
+        message.answer += rest.answer
+    return message
+
+
+def failure(query: Query, rcode: str) -> Message:
+    """An empty response with this rcode, such as SERVFAIL or REFUSED."""
+    return _reply(query, rcode, authoritative=False)
+
+
+def _reply(query: Query, rcode: str, *, authoritative: bool) -> Message:
+    message = Message(id=query.id)
+    message.flags = Flag(QR | RA | (AA if authoritative else 0) | (RD & int.from_bytes(query.data[2:4])))
+    message.question = [query.question]
+    if query.edns_size is not None:
+        message.use_edns(payload=MAX_UDP)
+    message.set_rcode(dns.rcode.from_text(rcode))
+    return message
+
+
+def completed(query: Query, result: Result, rest: bytes) -> Message:
+    """Our CNAME, together with the response for its target. Raises BadQuery."""
+    upstream = _message(rest)
+    message = _reply(query, rcode_of(rest), authoritative=True)
+    message.flags |= upstream.flags & TC
+    message.answer = [*_rrsets(query, result.answers), *upstream.answer]
+    message.authority = [record for record in upstream.authority if record.rdtype == dns.rdatatype.SOA]
+    return message
+
+
+def _name(text: str) -> dns.name.Name:
+    try:
+        return dns.name.from_text(text)
+    except dns.exception.DNSException as error:
         raise BadQuery(None) from error
 
 
 def renamed(query: Query, name: str, kind: str = "") -> Query:
     """The same query for another name, and perhaps another type. Raises BadQuery if that is no valid name."""
-    message = DNSRecord.parse(query.data)
-    if kind and kind != query.type:
-        message.q.qtype = getattr(QTYPE, kind)
-    try:
-        message.q.qname = name
-        return parse(bytes(message.pack()), tcp=query.tcp)
-    except (UnicodeError, dnslib.DNSLabelError) as error:
-        raise BadQuery(None) from error
+    message = _message(query.data)
+    message.question = [
+        RRset(_name(name), query.question.rdclass, dns.rdatatype.from_text(kind or query.type))
+    ]
+    return parse(pack(message), tcp=query.tcp)
 
 
 # The fields in the data of records that are names.
-_NAME_FIELDS = {
-    "CNAME": "label",
-    "NS": "label",
-    "PTR": "label",
-    "MX": "label",
-    "SRV": "target",
-    "SOA": "mname",
-}
+_NAME_FIELDS = {**dict.fromkeys(("CNAME", "NS", "PTR", "SRV"), "target"), "MX": "exchange", "SOA": "mname"}
 
 
 def with_names(
     query: Query, response: bytes, names: Callable[[str], str], values: Callable[[str], str]
 ) -> bytes:
     """A response with the question of this query, and with other names in its records. Raises BadQuery."""
-    message = _parse_response(response)
-    message.questions = [query.message.q]
-    try:
-        for record in (*message.rr, *message.auth, *message.ar):
-            if record.rtype != QTYPE.OPT:
-                record.rname = names(str(record.rname))
-            if field := _NAME_FIELDS.get(QTYPE[record.rtype]):
-                setattr(record.rdata, field, values(str(getattr(record.rdata, field))))
-        return pack(message, query.limit)
-    except (UnicodeError, dnslib.DNSLabelError) as error:
-        raise BadQuery(None) from error
+
+    def changed(record: RRset) -> RRset:
+        data = record[0]
+        if field := _NAME_FIELDS.get(record.rdtype.name):
+            data = data.replace(**{field: _name(values(str(getattr(data, field))))})
+        return dns.rrset.from_rdata(_name(names(str(record.name))), record.ttl, data)
+
+    message = _message(response)
+    message.sections = [[query.question], *(list(map(changed, section)) for section in message.sections[1:])]
+    return pack(message, query.limit)
 
 
 def fitting(query: Query, response: bytes) -> bytes:
@@ -216,80 +222,55 @@ def class_of(response: bytes) -> str:
 
 
 def question(name: str, kind: str) -> bytes:
-    """A query of our own; it gets its id when it is sent."""
-    return bytes(DNSRecord.question(name, kind).pack())
+    """A query of our own; it gets its id when it is sent. Raises BadQuery if the name is invalid."""
+    return pack(dns.message.make_query(_name(name), kind, id=0))
+
+
+def addresses_in(response: bytes) -> list[str]:
+    """The IPv4 addresses among the answers of a response. Raises BadQuery."""
+    return [str(record[0]) for record in _message(response).answer if record.rdtype == dns.rdatatype.A]
 
 
 def truncated(query: Query) -> bytes:
     """An empty response that tells the client to retry over TCP."""
     short = failure(query, "NOERROR")
-    short.header.tc = 1
-    return bytes(short.pack())
+    short.flags |= TC
+    return pack(short)
 
 
-class _Buffer(dnslib.DNSBuffer):  # type: ignore[misc]
-    """Compresses names only with pointers that are valid. dnslib's own buffer corrupts later ones."""
-
-    def encode_name(self, name: object) -> None:
-        known = len(self.names)
-        super().encode_name(name)
-        while len(self.names) > known and next(reversed(self.names.values())) > _LAST_POINTER:
-            self.names.popitem()
-
-    def add(self, records: Iterable[RR], limit: int) -> list[int]:
-        """Append records until one ends beyond `limit`. Return the end offsets of those that fit."""
-        ends = []
-        for record in records:
-            record.pack(self)
-            if self.offset > limit:
-                break
-            ends.append(self.offset)
-        return ends
-
-
-def pack(message: DNSRecord, limit: int | None = None) -> bytes:
-    """The bytes of the message, at most `limit` or as many as TCP allows. Further records cost no time.
+def pack(message: Message, limit: int = MAX_TCP) -> bytes:
+    """The bytes of the message, at most `limit`.
 
     Additional records are dropped first, because clients do not need them. If that is not enough, as many
     answers are kept as fit, and the client is told to ask over TCP (RFC 2181 9). A client that cannot use TCP
     then has at least some addresses.
     """
-    limit = limit or MAX_TCP
-    buffer = _Buffer(bytes(_HEADER.size))  # the header is written last, when the counts are known
-    buffer.offset = _HEADER.size
-    for asked in message.questions:
-        asked.pack(buffer)
-    ends = [buffer.offset, *buffer.add(chain(message.rr, message.auth, message.ar), limit)]
-    answers, authority, additional = len(message.rr), len(message.auth), len(message.ar)
-    flags, end, tail = message.header.bitmap, buffer.offset, b""
-    if end > limit:
-        options = _Buffer()
-        additional = len(options.add([rr for rr in message.ar if rr.rtype == QTYPE.OPT][:1], limit - ends[0]))
-        tail = bytes(options.data) if additional else b""
-        fitting_records = bisect_right(ends, limit - len(tail)) - 1
-        if fitting_records < answers + authority:
-            answers, authority, flags = min(fitting_records, answers), 0, flags | _TRUNCATED
-        end = ends[answers + authority]
-    header = _HEADER.pack(message.header.id, flags, len(message.questions), answers, authority, additional)
-    return b"".join((header, buffer.data[_HEADER.size : end], tail))
+    try:
+        return message.to_wire(max_size=limit, prefer_truncation=not message.additional, want_shuffle=False)
+    except dns.exception.TooBig:
+        message.additional = []
+        return message.to_wire(max_size=limit, prefer_truncation=True, want_shuffle=False)
 
 
-def _rrs(records: Iterable[Record]) -> list[RR]:
+def _rrsets(query: Query, records: Sequence[Record]) -> list[RRset]:
+    """Convert only a few more records than can fit, because a headless Service may have thousands."""
     return [
-        RR(record.name, getattr(QTYPE, record.type), ttl=record.ttl, rdata=_data(record))
-        for record in records
+        dns.rrset.from_rdata(_owner(query, record.name), record.ttl, _data(record))
+        for record in records[: query.limit // _SHORTEST_RECORD]
     ]
 
 
-def _data(record: Record) -> object:
-    data = record.data
-    if isinstance(data, Srv):
-        return dnslib.SRV(data.priority, data.weight, data.port, data.target)
-    if isinstance(data, Soa):
-        return dnslib.SOA(data.primary, data.mailbox, data[2:])
-    return getattr(dnslib, record.type)(data)
+def _owner(query: Query, name: str) -> dns.name.Name:
+    return query.question.name if name == query.name else _name(name)
+
+
+def _data(record: Record) -> dns.rdata.Rdata:
+    kind = dns.rdatatype.from_text(record.type)
+    fields = [record.data] if isinstance(record.data, str) else record.data
+    data: dns.rdata.Rdata = dns.rdata.get_rdata_class(IN, kind)(IN, kind, *fields)
+    return data
 
 
 def rcode_of(data: bytes) -> str:
     """The rcode's name in a packed response."""
-    return str(RCODE.get(data[3] & 0x0F, "SERVFAIL")) if len(data) >= 4 else "SERVFAIL"
+    return _RCODES[data[3] & 0x0F] if len(data) >= 4 else "SERVFAIL"

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from dnslib import QTYPE, RR
+import dns.name
+import dns.rrset
+from dns.rdatatype import CNAME, MX, NS, SOA, SRV
+from dns.rrset import RRset
 
 from clusterdns import zonefile
 from clusterdns.records import MAX_CNAMES
@@ -23,13 +26,13 @@ class Zone:
     def __init__(self, origin: str, text: str) -> None:
         self._origin = origin
         # By name and type. A name also exists if only names below it have records.
-        self._records: dict[str, dict[str, list[RR]]] = {}
-        self._soa: list[RR] = []
+        self._records: dict[str, dict[str, list[RRset]]] = {}
+        self._soa: list[RRset] = []
         for record in zonefile.parse(text, origin):
-            for name in _ancestors(str(record.rname)):
+            for name in _ancestors(str(record.name)):
                 self._records.setdefault(name, {})
-            self._records[str(record.rname)].setdefault(QTYPE[record.rtype], []).append(record)
-            if record.rtype == QTYPE.SOA:
+            self._records[str(record.name)].setdefault(record.rdtype.name, []).append(record)
+            if record.rdtype == SOA:
                 self._soa = [record]
         if not self._soa:
             raise zonefile.ZoneError(1, f"the file has no SOA record for origin {origin}")
@@ -44,22 +47,23 @@ class Zone:
         found = self._alias_or(source, kind)
         if not found:
             return Response(authority=self._soa)
-        answers = [RR(name, each.rtype, ttl=each.ttl, rdata=each.rdata) for each in found]
+        owner = dns.name.from_text(name)
+        answers = [dns.rrset.from_rdata(owner, each.ttl, each[0]) for each in found]
         target = "" if kind == "CNAME" else self._follow_aliases(answers, kind)
         authority = [] if kind == "NS" else self._of(self._origin, "NS")
         return Response("NOERROR", answers, authority, self._glue(answers), target)
 
-    def _of(self, name: str, kind: str) -> list[RR]:
+    def _of(self, name: str, kind: str) -> list[RRset]:
         return self._records.get(name, {}).get(kind, [])
 
-    def _alias_or(self, name: str, kind: str) -> list[RR]:
+    def _alias_or(self, name: str, kind: str) -> list[RRset]:
         """Return the CNAME of a name, or else its records of this type.
 
         A name may have only one CNAME (RFC 2181, 10.1), so further ones are ignored.
         """
         return self._of(name, "CNAME")[:1] or self._of(name, kind)
 
-    def _delegation(self, name: str) -> list[RR]:
+    def _delegation(self, name: str) -> list[RRset]:
         """Return the servers of a zone below this one that has the name."""
         for ancestor in reversed(_ancestors(name)):
             if len(ancestor) > len(self._origin) and (servers := self._of(ancestor, "NS")):
@@ -71,25 +75,25 @@ class Zone:
         closest = next(each for each in _ancestors(name) if each in self._records)
         return name if closest == name else f"*.{closest.lstrip('.')}"
 
-    def _follow_aliases(self, answers: list[RR], kind: str) -> str:
+    def _follow_aliases(self, answers: list[RRset], kind: str) -> str:
         """Add the records that a CNAME leads to. Return a target that this file does not have, or ""."""
         found = answers
         for _ in range(MAX_CNAMES):
-            if not found or found[0].rtype != QTYPE.CNAME:
+            if not found or found[0].rdtype != CNAME:
                 break
-            target = str(found[0].rdata.label)
+            target = str(found[0][0].target)
             if not self._records.get(target):
                 return target
             found = self._alias_or(target, kind)
             answers += found
         return ""
 
-    def _glue(self, records: Iterable[RR]) -> list[RR]:
+    def _glue(self, records: Iterable[RRset]) -> list[RRset]:
         """Return the addresses of the servers that these records name."""
         names = [
-            str(each.rdata.target if each.rtype == QTYPE.SRV else each.rdata.label)
+            str(each[0].exchange if each.rdtype == MX else each[0].target)
             for each in records
-            if each.rtype in (QTYPE.NS, QTYPE.MX, QTYPE.SRV)
+            if each.rdtype in (NS, MX, SRV)
         ]
         return [
             each for name in dict.fromkeys(names) for each in (*self._of(name, "A"), *self._of(name, "AAAA"))

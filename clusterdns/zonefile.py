@@ -1,24 +1,29 @@
-"""Reads records in the text format of zone files (RFC 1035, section 5). Pure.
+"""Reads records in the text format of zone files (RFC 1035, section 5), each as an RRset of its own. Pure.
 
-dnslib has a reader too. But it names no line, and misreads common forms such as `(1 60 60 60 60)`, `IN 60`
-and `CNAME @`.
+dnspython splits the words and reads the data. Its reader for whole zones is not used, because it refuses
+files that CoreDNS serves, such as those with a long TXT string or with other records beside a CNAME.
 """
 
 from __future__ import annotations
 
-import ipaddress
+import io
 import re
-from collections.abc import Iterator
+from typing import Any
 
-import dnslib
-from dnslib import QTYPE, RR
+import dns.exception
+import dns.name
+import dns.rdata
+import dns.rrset
+import dns.ttl
+from dns.rdataclass import IN
+from dns.rdatatype import TXT
+from dns.rrset import RRset
+from dns.tokenizer import Token, Tokenizer
 
 DEFAULT_TTL = 3600
 TYPES = ("A", "AAAA", "CAA", "CNAME", "MX", "NS", "PTR", "SOA", "SRV", "TXT")
 _LONGEST_STRING = 255  # bytes
 _LONGEST_DATA = 65_535  # bytes of one record; its length field has 16 bits
-_SECONDS = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
-_WORD = re.compile(r';.*|"(?:[^"\\]|\\.)*+"|(?:[^\s;()"\\]|\\.)++|\S')
 
 
 class ZoneError(ValueError):
@@ -27,133 +32,107 @@ class ZoneError(ValueError):
         self.line = line
 
 
-def parse(text: str, origin: str = ".") -> list[RR]:
+def parse(text: str, origin: str = ".") -> list[RRset]:
     """Return the records of a text. Names without a last dot are below `origin`. Raises ZoneError."""
-    reader = _Reader(origin)
-    for line, words in _entries(text):
+    reader = _Reader(text, origin)
+    while True:
+        line = reader.line_number
         try:
-            reader.read(words)
-        except (ValueError, dnslib.DNSError) as error:
+            if not reader.read_entry():
+                return reader.records
+        except (ValueError, dns.exception.DNSException) as error:
             raise ZoneError(line, error) from None
-    return reader.records
 
 
-def _entries(text: str) -> Iterator[tuple[int, list[str]]]:
-    """Yield the words of each entry, with its first line. An indented one begins with the word ""."""
-    words: list[str] = []
-    first = depth = 0
-    for number, line in enumerate(text.split("\n"), 1):
-        if depth == 0:
-            first, words = number, [""] if line[:1].isspace() else []
-        for word in _WORD.findall(line):
-            if word in ('"', "\\") or (word == ")" and depth == 0):
-                raise ZoneError(number, f"unexpected {word}")
-            if word in ("(", ")"):
-                depth += 1 if word == "(" else -1
-            elif not word.startswith(";"):
-                words.append(word)
-        if depth == 0 and any(words):
-            yield first, words
-    if depth:
-        raise ZoneError(first, "this parenthesis is not closed")
+class _Reader(Tokenizer):
+    """Keeps what an entry inherits from earlier ones. Its methods raise ValueError or DNSException."""
 
-
-class _Reader:
-    """Keeps what an entry inherits from earlier ones. Its methods raise ValueError."""
-
-    def __init__(self, origin: str) -> None:
-        self.records: list[RR] = []
-        self._origin = origin
-        self._owner = ""
+    def __init__(self, text: str, origin: str) -> None:
+        super().__init__(io.StringIO(text + "\n", newline=None))
+        self.records: list[RRset] = []
+        self._origin = dns.name.from_text(origin)
+        self._owner: dns.name.Name | None = None
         self._default_ttl: int | None = None  # of $TTL
         self._last_ttl = DEFAULT_TTL
 
-    def read(self, words: list[str]) -> None:
-        first, *rest = words
-        match first.upper(), rest:
-            case "$ORIGIN", [name]:
-                self._origin = self._name(name)
-            case "$TTL", [duration]:
-                self._default_ttl = _seconds(duration)
-            case _ if first.startswith("$"):
-                raise ValueError(f"'{' '.join(words)}' is not supported by clusterdns")
-            case _:
-                self._owner = self._name(first) if first else self._owner
-                self.records.append(self._record(rest))
+    def as_name(self, token: Token, *arguments: Any, **options: Any) -> dns.name.Name:
+        """Refuse other characters than those of host names, such as a no-break space."""
+        if not re.fullmatch(r"\.|(?:[\w*/@+-]{1,63}(?:\.|\Z))+", token.value, re.ASCII):
+            raise ValueError(f"{token.value!r} is not a valid domain name")
+        return super().as_name(token, self._origin).canonicalize()
 
-    def _record(self, words: list[str]) -> RR:
-        if not self._owner:
+    def read_entry(self) -> bool:
+        """Read a record, a directive or an empty line. Returns False at the end of the text."""
+        first = self.get(want_leading=True)
+        is_indented = first.is_whitespace()
+        if is_indented:
+            first = self.get()
+        if first.is_eol_or_eof():
+            return first.is_eol()
+        if is_indented:
+            self.unget(first)
+        elif first.value.startswith("$"):
+            self._read_directive(first.value)
+            return True
+        else:
+            self._owner = self.as_name(first)
+        self.records.append(self._record())
+        return True
+
+    def _read_directive(self, name: str) -> None:
+        match name.upper():
+            case "$ORIGIN":
+                self._origin = self.get_name()
+            case "$TTL":
+                self._default_ttl = _seconds(self.get_identifier())
+            case _:
+                raise ValueError(f"{name!r} is not supported by clusterdns")
+        self.get_eol()
+
+    def _record(self) -> RRset:
+        if self._owner is None:
             raise ValueError("the first record has no name, since its line is indented")
         ttl = self._last_ttl if self._default_ttl is None else self._default_ttl
-        for position, word in enumerate(words):
-            kind = word.upper()
+        while not (token := self.get()).is_eol_or_eof():
+            kind = token.value.upper()
             if kind in TYPES:
-                return RR(
-                    self._owner, getattr(QTYPE, kind), ttl=ttl, rdata=self._data(kind, words[position + 1 :])
-                )
-            if word[0].isdigit():
-                ttl = self._last_ttl = _seconds(word)
+                return dns.rrset.from_rdata(self._owner, ttl, self._data(kind))
+            if kind[:1].isdigit():
+                ttl = self._last_ttl = _seconds(token.value)
             elif kind != "IN":
                 raise ValueError(
-                    f"{word!r} is none of the types that clusterdns supports: {', '.join(TYPES)}"
+                    f"{token.value!r} is none of the types that clusterdns supports: {', '.join(TYPES)}"
                 )
         raise ValueError("the record has no type")
 
-    def _data(self, kind: str, words: list[str]) -> object:
-        match kind, words:
-            case "A", [address]:
-                return dnslib.A(tuple(ipaddress.IPv4Address(address).packed))
-            case "AAAA", [address]:
-                return dnslib.AAAA(tuple(ipaddress.IPv6Address(address).packed))
-            case (("CNAME" | "NS" | "PTR"), [target]):
-                return getattr(dnslib, kind)(self._name(target))
-            case "MX", [preference, target]:
-                return dnslib.MX(self._name(target), int(preference))
-            case "SRV", [priority, weight, port, target]:
-                return dnslib.SRV(int(priority), int(weight), int(port), self._name(target))
-            case "SOA", [primary, mailbox, serial, *times] if len(times) == 4:
-                return dnslib.SOA(
-                    self._name(primary), self._name(mailbox), (int(serial), *map(_seconds, times))
-                )
-            case "TXT", [_, *_]:
-                pieces = [piece for word in words for piece in _pieces(_unquoted(word))]
-                _check_size(kind, sum(1 + len(piece) for piece in pieces))
-                return dnslib.TXT(pieces)
-            case "CAA", [flags, tag, value]:
-                data = bytes([int(flags), len(tag)]) + tag.encode("ascii") + _unquoted(value)
-                _check_size(kind, len(data))
-                return dnslib.RD(data)
-        raise ValueError(f"bad {kind} record: '{' '.join(words)}'")
+    def _data(self, kind: str) -> dns.rdata.Rdata:
+        start = self.file.tell()
+        try:
+            data = self._text() if kind == "TXT" else dns.rdata.from_text(IN, kind, self)
+        except (ValueError, dns.exception.DNSException) as error:
+            self.file.seek(start)
+            raise ValueError(f"bad {kind} record {self.file.readline().strip()[:80]!r}: {error}") from None
+        if (size := len(data.to_digestable())) > _LONGEST_DATA:
+            raise ValueError(f"this {kind} record has {size} bytes of data, and the limit is {_LONGEST_DATA}")
+        return data
 
-    def _name(self, word: str) -> str:
-        if word == "@":
-            return self._origin
-        name = word if word.endswith(".") else f"{word}.{self._origin.lstrip('.')}"
-        if len(name) > 254 or not re.fullmatch(r"\.|(?:[\w*/@+-]{1,63}\.)+", name, re.ASCII):
-            raise ValueError(f"{word!r} is not a valid domain name")
-        return name.lower()
-
-
-def _check_size(kind: str, size: int) -> None:
-    if size > _LONGEST_DATA:
-        raise ValueError(f"this {kind} record has {size} bytes of data, and the limit is {_LONGEST_DATA}")
+    def _text(self) -> dns.rdata.Rdata:
+        """Read the data of a TXT record. A string that is too long is split, as in CoreDNS."""
+        strings = [token.unescape_to_bytes().value for token in self.get_remaining()]
+        if not strings:
+            raise ValueError("it has no text")
+        pieces = [
+            each[start : start + _LONGEST_STRING]
+            for each in strings
+            for start in range(0, len(each) or 1, _LONGEST_STRING)
+        ]
+        data: dns.rdata.Rdata = dns.rdata.get_rdata_class(IN, TXT)(IN, TXT, pieces)
+        return data
 
 
 def _seconds(word: str) -> int:
     """Read a duration such as `300` or `1h30m`."""
-    if re.fullmatch(r"(?:[0-9]{1,10}[smhdw]){0,5}[0-9]{0,10}", word.lower()):
-        parts = re.findall(r"([0-9]+)([a-z]?)", word.lower())
-        seconds = sum(int(number) * _SECONDS[unit] for number, unit in parts)
-        if seconds < 2**32:
-            return seconds
-    raise ValueError(f"{word!r} is not a TTL")
-
-
-def _unquoted(word: str) -> bytes:
-    """A backslash is followed by one character, or by the three decimal digits of a byte."""
-    text = word[1:-1] if word.startswith('"') else word
-    return re.sub(rb"\\(?:([0-9]{3})|(.))", lambda found: found[2] or bytes([int(found[1])]), text.encode())
-
-
-def _pieces(text: bytes) -> list[bytes]:
-    return [text[start : start + _LONGEST_STRING] for start in range(0, len(text) or 1, _LONGEST_STRING)]
+    try:
+        return dns.ttl.from_text(word)
+    except dns.ttl.BadTTL:
+        raise ValueError(f"{word!r} is not a TTL") from None

@@ -5,14 +5,14 @@ from __future__ import annotations
 import contextlib
 import http.client
 import json
+import os
 import socket
 import ssl
+import struct
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-
-from dnslib import DNSError, DNSRecord
 
 from componentbase import wellknown
 from deploy.access.host import HOST_ERRORS, ClusterHost
@@ -20,6 +20,7 @@ from deploy.system import namespaces
 
 TIMEOUT = 1.0
 SHOWN = 160  # how many characters of a response or an error are displayed
+_DNS_HEADER = struct.Struct(">6H")  # the id, the flags, and the number of entries in each section
 Place = ClusterHost | Path | str  # a host, or the file of a network namespace
 Connect = Callable[[], contextlib.AbstractContextManager[socket.socket]]
 
@@ -129,15 +130,17 @@ def dns_problem(namespace: str | Path, server: str, name: str) -> str | None:
 
     Returns None on success, or else the problem.
     """
-    query = DNSRecord.question(name)
+    # Only the header of the response matters, and importing dnspython would add 30 ms to `status`.
+    labels = b"".join(bytes([len(label)]) + label for label in name.rstrip(".").encode().split(b"."))
+    query = _DNS_HEADER.pack(os.getpid() & 0xFFFF, 0x0100, 1, 0, 0, 0) + labels + b"\0\0\1\0\1"  # A, IN
     with namespaces.socket_in(namespace, socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.settimeout(0.3)
         try:
             sock.connect((server, 53))
-            sock.send(query.pack())
-            response = DNSRecord.parse(sock.recv(1500))
-        except (OSError, DNSError) as error:
+            sock.send(query)
+            identity, flags, _, answers, *_ = _DNS_HEADER.unpack_from(sock.recv(1500))
+        except (OSError, struct.error) as error:
             return f"{name} at {server}: {str(error) or type(error).__name__}"
-    if response.header.id != query.header.id or response.header.rcode or not response.rr:
-        return f"{name} at {server}: code {response.header.rcode}, {len(response.rr)} answers"
+    if identity.to_bytes(2) != query[:2] or flags & 0x0F or not answers:
+        return f"{name} at {server}: code {flags & 0x0F}, {answers} answers"
     return None

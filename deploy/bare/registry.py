@@ -43,7 +43,7 @@ class Names:
     async def respond(self, data: bytes, *, tcp: bool) -> bytes | None:
         """Return the response to a DNS query, or None if it should be ignored."""
         try:
-            query = wire.parse(data)
+            query = wire.parse(data, tcp=tcp)
         except wire.BadQuery as error:
             return error.reply
         result = Result(Status.NO_SUCH_NAME)
@@ -56,7 +56,7 @@ class Names:
             result = Result(Status.FOUND, records if query.type == "A" else ())
         elif self._world is not None and not is_local:
             return await self._world.respond(data, tcp=tcp)
-        return wire.pack(wire.respond(query, result), None if tcp else query.udp_size)
+        return wire.pack(wire.respond(query, result), query.limit)
 
 
 async def _build(repository: str) -> Path:

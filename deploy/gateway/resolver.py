@@ -13,8 +13,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Protocol, cast
 
-from dnslib import QTYPE, DNSError, DNSRecord
-
 from clusterdns import wire
 from clusterdns.forward import MAX_IN_FLIGHT, NoUpstream
 from clusterdns.records import Record, Result, Status
@@ -74,11 +72,11 @@ class Resolver:
     async def respond(self, data: bytes, *, tcp: bool) -> bytes | None:
         """Return the response to a DNS query, or None if it should be ignored."""
         try:
-            query = wire.parse(data)
+            query = wire.parse(data, tcp=tcp)
         except wire.BadQuery as error:
             return error.reply
         if query.name.rstrip(".").lower() == self._name:
-            return wire.pack(wire.respond(query, self._own(query)), None if tcp else query.udp_size)
+            return wire.pack(wire.respond(query, self._own(query)), query.limit)
         try:
             if self._slots.locked():
                 raise NoUpstream("too many concurrent queries")
@@ -87,16 +85,15 @@ class Resolver:
         except NoUpstream as error:
             log.info("not resolved: %s", error, extra={"query": query.name})
             return wire.pack(wire.failure(query, "SERVFAIL"))
-        return found if tcp or len(found) <= query.udp_size else wire.truncated(query)
+        return wire.fitting(query, found)
 
     async def addresses(self, name: str) -> list[str]:
         """Resolve a name to IPv4 addresses as a cluster host would. The gateway's own resolver may differ."""
         if name == "localhost" or name.replace(".", "").isdecimal():
             return [name]
-        response = await self.respond(wire.question(name, "A"), tcp=False)
         try:
-            return [str(each.rdata) for each in DNSRecord.parse(response or b"").rr if each.rtype == QTYPE.A]
-        except DNSError:
+            return wire.addresses_in(await self.respond(wire.question(name, "A"), tcp=False) or b"")
+        except wire.BadQuery:
             return []
 
     def _own(self, query: wire.Query) -> Result:

@@ -45,7 +45,7 @@ def test_plugins_become_flags(plugins: str, expected: dict[str, object]) -> None
         (server("template IN"), "Wrong argument count"),
         (server("template CH TXT"), "'template CH TXT' is not supported"),
         (server("template IN A { rcode FINE }"), "'rcode FINE'"),
-        (server('template IN A {\nanswer "{{ .Name }} A 192.0.2"\n}'), "^3 - .*4 octets"),
+        (server('template IN A {\nanswer "{{ .Name }} A 192.0.2"\n}'), "^3 - .*bad A record '192.0.2'"),
         (server('template IN A { answer "{{ .Name } A 192.0.2.1" }'), "unclosed action"),
         (server('template IN A { answer "a A {{ .Remote }}" }'), "'.Remote' is not supported"),
         (server("file"), "Wrong argument count"),

@@ -59,7 +59,7 @@ def test_a_circle_of_aliases_ends(name: str, tmp_path: Path) -> None:
 def test_only_one_of_several_aliases_of_a_name_is_followed() -> None:
     zone = Zone("a.", SOA + "x CNAME x\n" * 2000 + "".join(f"y CNAME t{n}\n" for n in range(2000)))
     assert len(zone.resolve("x.a.", "A").answers) == 9
-    assert [str(each.rdata) for each in zone.resolve("y.a.", "A").answers] == ["t0.a."]
+    assert [str(each[0]) for each in zone.resolve("y.a.", "A").answers] == ["t0.a."]
 
 
 def test_a_long_record_is_sent_whole_over_tcp() -> None:
@@ -87,15 +87,17 @@ def test_names_in_a_long_response_stay_intact(count: int, is_truncated: bool) ->
     [
         ("a A 192.0.2.1", 1, "no SOA"),
         (f" {SOA}", 1, "indented"),
-        (f"{SOA}\na A 192.0.2", 3, "4 octets"),
+        (f"{SOA}\na A 192.0.2", 3, "bad A record '192.0.2'"),
         (f"{SOA}a MX mail", 2, "bad MX"),
-        (f"{SOA}a MX 70000 mail", 2, "65535"),
+        (f"{SOA}a MX 70000 mail", 2, "70000 is not an unsigned 16-bit integer"),
         (f"{SOA}a 5x A 192.0.2.1", 2, "not a TTL"),
         (f"{SOA}a DNAME b", 2, "'DNAME' is none of the types"),
         (f"{SOA}a..b A 192.0.2.1", 2, "not a valid domain name"),
+        (f"{SOA}a\xa0IN A 192.0.2.1", 2, "xa0IN' is not a valid domain name"),
+        (f"{SOA}a TXT b\n; c\n\nd TXT ( e\nf )\ng CNAME h..i", 7, "not a valid domain name"),
         (f"{SOA}$INCLUDE other", 2, "not supported"),
-        (f'{SOA}a TXT "open', 2, 'unexpected "'),
-        (f"{SOA}a TXT (\nb\n", 2, "not closed"),
+        (f'{SOA}a TXT "open', 2, "newline in quoted string"),
+        (f"{SOA}a TXT (\nb\n", 2, "unbalanced parentheses"),
         (f"{SOA}a TXT {'x' * 200_000}", 2, "TXT record has 200785 bytes of data, and the limit is 65535"),
         (SOA + "a TXT" + ' ""' * 70_000, 2, "the limit is 65535"),
         (f"{SOA}a CAA 0 issue {'x' * 70_000}", 2, "the limit is 65535"),
@@ -117,6 +119,7 @@ def test_any_text_gives_records_that_can_be_sent_or_is_refused() -> None:
         text = " ".join([rng.choice(words), rng.choice(zonefile.TYPES), *data])
         with contextlib.suppress(zonefile.ZoneError):
             records = zonefile.parse(text, "a.test.")
-            DNSRecord(rr=records).pack()
+            message = wire.message_of(wire.parse(wire.question("a", "A")), wire.Response(answers=records))
+            assert int.from_bytes(wire.pack(message)[6:8]) == len(records)
             accepted += len(records)
     assert 100 < accepted < 2900

@@ -86,7 +86,7 @@ def test_the_image_of_cluster_dns_has_its_own_libraries_and_not_those_of_other_d
     loaded = python.loaded_files(["clusterdns.app", *DNS_MODULES, *DNS_LAZY_IMPORTS], ROOT)
     packed = python.with_requirements(python.top_level(loaded, python.site_directories()))
     names = {path.name for path in packed}
-    assert names >= {"cryptography", "dnslib", "yaml"}
+    assert names >= {"cryptography", "dns", "yaml"}
     assert not names & {"grpc", "lmdb", "numpy", "packageurl"}
 
 
