@@ -1,6 +1,6 @@
 """Reads YAML documents as Kubernetes does: into JSON values, by the YAML 1.1 rules of Go's library.
 
-libyaml's parser returns events, and this module builds the values. `yes` is a boolean, `010` is eight, and a
+libyaml's parser returns events, and this module builds nodes. `yes` is a boolean, `010` is eight, and a
 date is a string. Aliases are copied, and the copies are limited.
 """
 
@@ -12,13 +12,16 @@ import itertools
 import math
 import re
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 import yaml
 
 from apimachinery.objects import MAX_DEPTH
+from apimachinery.yamlnodes import Invalid, Node
 
 MAX_COPIED = 3 * 1024 * 1024  # characters of text in copies for aliases
+REPLACEMENT = "\ufffd"
+_MERGE = "<<"
 
 _TAG = "tag:yaml.org,2002:"
 _STR, _INT, _FLOAT, _BOOL, _NULL = (_TAG + name for name in ("str", "int", "float", "bool", "null"))
@@ -36,18 +39,38 @@ _DECIMAL = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?")
 _HALF = re.compile("[\ud800-\udfff]")
 
 
-def read(content: bytes, limit: int | None) -> tuple[list[Any], tuple[str, ...]]:
-    """The documents, at most `limit`, and a text for each duplicate key. Raises ValueError."""
-    parser = None
+class Duplicate(NamedTuple):
+    """A key that is set again. `flaw` is None if a user's file may do that, as with a key from `<<`."""
+
+    in_go: str
+    flaw: Invalid | None
+
+
+def build(
+    content: str | bytes, limit: int | None = None, *, for_api: bool = True, undecoded: bool = False
+) -> tuple[list[Node], list[Duplicate]]:
+    """The documents, at most `limit`, and their duplicate keys. Raises Invalid and YAMLError.
+
+    Keys stay as they are written, except `for_api`: kubectl sends the key `on` as `true`, and `010` as `8`.
+    With `undecoded`, U+FFFD stands for bytes of another encoding, and is refused outside of comments.
+    """
+    parser = yaml.CSafeLoader(content)
     try:
-        parser = yaml.CSafeLoader(content)
-        reader = _Reader(parser)
-        return list(itertools.islice(reader.documents(), limit)), tuple(reader.duplicates)
+        reader = _Reader(parser, for_api=for_api, undecoded=undecoded)
+        return list(itertools.islice(reader.documents(), limit)), reader.duplicates
+    finally:
+        parser.dispose()
+
+
+def read(content: bytes, limit: int | None) -> tuple[list[Any], tuple[str, ...]]:
+    """The values of at most `limit` documents, and a text for each duplicate key. Raises ValueError."""
+    try:
+        documents, duplicates = build(content, limit)
     except yaml.YAMLError as error:
         raise ValueError(_explain(error)) from None
-    finally:
-        if parser is not None:
-            parser.dispose()
+    except Invalid as error:
+        raise ValueError(error.in_go) from None
+    return [document.plain() for document in documents], tuple(each.in_go for each in duplicates)
 
 
 def write(document: Any) -> bytes:
@@ -81,104 +104,151 @@ def _explain(error: yaml.YAMLError) -> str:
 
 
 class _Reader:
-    """A reader that builds one document from the events of a parser."""
+    """Builds nodes from the events of a parser. Its methods raise Invalid."""
 
-    def __init__(self, parser: Any) -> None:
+    def __init__(self, parser: Any, *, for_api: bool, undecoded: bool) -> None:
         self._next = parser.get_event
-        self._anchors: dict[str, Any] = {}
-        self._nodes = 0
-        self._copied_nodes = 0
-        self._copied_text = 0
-        self.duplicates: list[str] = []
+        self._for_api, self._undecoded = for_api, undecoded
+        self._anchors: dict[str, Node] = {}
+        self._path: list[str | int] = []
+        self._nodes = self._copied_nodes = self._copied_text = 0
+        self.duplicates: list[Duplicate] = []
 
-    def documents(self) -> Iterator[Any]:
+    def documents(self) -> Iterator[Node]:
         self._next()  # the start of the stream
         while type(self._next()) is not yaml.StreamEndEvent:
             self._anchors.clear()
-            yield self._value(self._next(), 0)
+            yield self._node(self._next())
             self._next()  # the end of the document
 
-    def _value(self, event: Any, depth: int) -> Any:
+    def _invalid(self, problem: str, line: int, in_go: str = "") -> Invalid:
+        where = "".join(
+            f"[{part}]" if isinstance(part, int) else f".{part}" for part in self._path[:20] if part != ""
+        )
+        return Invalid(where.removeprefix("."), problem, line, in_go)
+
+    def _node(self, event: Any) -> Node:
         self._nodes += 1
-        kind = type(event)
-        if kind is yaml.AliasEvent:
-            if event.anchor not in self._anchors:
-                raise ValueError(f"unknown anchor '{event.anchor}' referenced")
-            return self._copy(self._anchors[event.anchor])
+        kind, line = type(event), event.start_mark.line + 1
         if kind is yaml.ScalarEvent:
-            value = scalar(event)
-        elif depth >= MAX_DEPTH:
-            raise ValueError(f"the document is nested deeper than {MAX_DEPTH} levels")
-        elif kind is yaml.MappingStartEvent:
-            value = self._mapping(depth + 1)
+            if self._undecoded and REPLACEMENT in event.value:
+                raise self._invalid("the text is not UTF-8; save the file in that encoding", line)
+            try:
+                node = Node(scalar(event), line, event.value)
+            except (ValueError, OverflowError) as error:
+                raise self._invalid(str(error), line) from None
+        elif kind is yaml.AliasEvent:
+            return self._alias(event.anchor, line)
+        elif len(self._path) >= MAX_DEPTH:
+            raise self._invalid(f"the document is nested deeper than {MAX_DEPTH} levels", line)
         else:
-            value = []
-            while type(item := self._next()) is not yaml.SequenceEndEvent:
-                value.append(self._value(item, depth + 1))
+            self._path.append(0)
+            value = self._mapping() if kind is yaml.MappingStartEvent else self._list()
+            self._path.pop()
+            node = Node(value, line, "", bool(event.flow_style))
         if event.anchor:
-            self._anchors[event.anchor] = value
-        return value
+            self._anchors[event.anchor] = node
+        return node
 
-    def _mapping(self, depth: int) -> dict[str, Any]:
-        out: dict[str, Any] = {}
+    def _list(self) -> list[Node]:
+        items: list[Node] = []
+        while type(event := self._next()) is not yaml.SequenceEndEvent:
+            self._path[-1] = len(items)
+            items.append(self._node(event))
+        return items
+
+    def _mapping(self) -> dict[str, Node]:
+        members: dict[str, Node] = {}
+        merged: set[str] = set()  # the names whose current value comes from `<<`
         while type(event := self._next()) is not yaml.MappingEndEvent:
-            merges = type(event) is yaml.ScalarEvent and event.value == "<<" and event.implicit[0]
-            key = None if merges else self._value(event, depth)
-            event = self._next()
-            value, line = self._value(event, depth), event.start_mark.line + 1
-            if merges:
-                for name, item in _merged(value):
-                    self._put(out, name, item, name, line)
-            else:
-                self._put(out, json_key(key, value), value, key, line)
-        return out
+            self._path[-1] = ""
+            key = self._node(event)
+            self._path[-1] = name = key.text
+            node = self._node(self._next())
+            if type(key.value) is not str:
+                name = self._name(key, node)
+            if name == _MERGE and type(event) is yaml.ScalarEvent and event.implicit[0]:
+                self._merge(members, merged, node)
+                continue
+            if name in members:
+                self._note_duplicate(key, node.line, None if name in merged else members[name])
+                merged.discard(name)
+            node.line = key.line
+            members[name] = node
+        return members
 
-    def _put(self, out: dict[str, Any], name: str, value: Any, key: Any, line: int) -> None:
-        if name in out:
-            printed = f'"{key}"' if isinstance(key, str) else str(key).lower()
-            self.duplicates.append(f"line {line}: key {printed} already set in map")
-        out[name] = value
+    def _name(self, key: Node, member: Node) -> str:
+        """The name of a member whose key is not a string."""
+        if isinstance(key.value, bool):
+            return str(key.value).lower() if self._for_api else key.text
+        if isinstance(key.value, int | float):
+            return (
+                format(key.value, "g" if isinstance(key.value, float) else "d") if self._for_api else key.text
+            )
+        in_go = (
+            f"unsupported map key: {'<nil>' if key.value is None else key.plain()}, value: {member.plain()}"
+        )
+        raise self._invalid("a key must be text; put text with { or [ in quotes", key.line, in_go)
 
-    def _copy(self, value: Any) -> Any:
-        """A copy for an alias. Raises ValueError if copies make up most of a large document."""
+    def _merge(self, members: dict[str, Node], merged: set[str], node: Node) -> None:
+        """Add the members of one mapping or several, of which the first has precedence.
+
+        As in Go's library, they replace earlier members, but only `for_api`.
+        """
+        mappings = node.value if isinstance(node.value, list) else [node]
+        if not all(isinstance(each.value, dict) for each in mappings):
+            in_go = "map merge requires map or sequence of maps as the value"
+            raise self._invalid(f"{_MERGE} needs a mapping, or a list of them", node.line, in_go)
+        for each in reversed(mappings) if self._for_api else mappings:
+            for name, member in each.value.items():
+                if name in members:
+                    self._note_duplicate(Node(name), node.line, None)
+                if self._for_api or name not in members:
+                    members[name] = member
+                    merged.add(name)
+
+    def _note_duplicate(self, key: Node, value_line: int, first: Node | None) -> None:
+        """In our own files, a key may follow its own `{}`, because users append to such files."""
+        printed = f'"{key.value}"' if isinstance(key.value, str) else str(key.value).lower()
+        flaw = None
+        if first is not None and (self._for_api or first.value != {}):
+            flaw = self._invalid(f"appears twice, first in line {first.line}", key.line)
+        self.duplicates.append(Duplicate(f"line {value_line}: key {printed} already set in map", flaw))
+
+    def _alias(self, anchor: str, line: int) -> Node:
+        if anchor not in self._anchors:
+            problem = f"no anchor is called {anchor!r}; put text with a * in quotes"
+            raise self._invalid(problem, line, f"unknown anchor '{anchor}' referenced")
+        try:
+            node = self._copy(self._anchors[anchor], len(self._path))
+        except OverflowError:
+            in_go = "document contains excessive aliasing"
+            raise self._invalid("the aliases make the document too large", line, in_go) from None
+        node.line = line
+        return node
+
+    def _copy(self, node: Node, depth: int) -> Node:
+        """A copy for an alias. Raises OverflowError if copies make up most of a large document."""
         self._nodes += 1
         self._copied_nodes += 1
-        if isinstance(value, str):
-            self._copied_text += len(value)
+        self._copied_text += len(node.text)
         few = self._copied_nodes <= 100 or self._nodes <= 1000
-        if self._copied_text > MAX_COPIED or not (
-            few or self._copied_nodes <= self._nodes * _share(self._nodes)
-        ):
-            raise ValueError("document contains excessive aliasing")
+        is_in_proportion = few or self._copied_nodes <= self._nodes * _share(self._nodes)
+        if self._copied_text > MAX_COPIED or depth > MAX_DEPTH or not is_in_proportion:
+            raise OverflowError
+        value = node.value
         if isinstance(value, dict):
-            return {key: self._copy(item) for key, item in value.items()}
-        return [self._copy(item) for item in value] if isinstance(value, list) else value
+            self._copied_text += sum(map(len, value))
+            value = {name: self._copy(member, depth + 1) for name, member in value.items()}
+        elif isinstance(value, list):
+            value = [self._copy(item, depth + 1) for item in value]
+        return Node(value, node.line, node.text, node.in_braces)
 
 
 def _share(nodes: int) -> float:
     """The allowed share of copies in a document. It is smaller for larger documents."""
     low, high = 400_000, 4_000_000
     return 0.99 - 0.89 * min(max(nodes - low, 0) / (high - low), 1)
-
-
-def _merged(value: Any) -> list[tuple[str, Any]]:
-    """The members that `<<` adds. If there are several maps, the first has precedence."""
-    maps = value[::-1] if isinstance(value, list) else [value]
-    if not all(isinstance(each, dict) for each in maps):
-        raise ValueError("map merge requires map or sequence of maps as the value")
-    return [item for each in maps for item in each.items()]
-
-
-def json_key(key: Any, value: Any) -> str:
-    """The text of a key. Raises ValueError, which shows the member's value."""
-    if isinstance(key, str):
-        return key
-    if isinstance(key, bool):
-        return "true" if key else "false"
-    if isinstance(key, (int, float)):
-        return f"{key:g}" if isinstance(key, float) else str(key)
-    printed = "<nil>" if key is None else str(key)
-    raise ValueError(f"unsupported map key: {printed}, value: {value}")
 
 
 def scalar(event: Any) -> Any:

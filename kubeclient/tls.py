@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import ssl
+from typing import TYPE_CHECKING
 
 from componentbase import tlsutil
-from pki import kubeconfig
+
+if TYPE_CHECKING:
+    from pki import kubeconfig
 
 
 def tls_context(config: kubeconfig.Kubeconfig, *, http2: bool = False) -> ssl.SSLContext:

@@ -9,14 +9,17 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from apimachinery.userfiles.nodes import decoded
+from apimachinery.userfiles.text import decoded
 from componentbase import tlsutil
 from kubeclient.http1.message import Transport
 from kubeclient.http1.pool import LIMIT, Pool
 from kubeclient.tls import tls_context
 from kubeclient.watches import SharedWatches
-from pki import kubeconfig
+
+if TYPE_CHECKING:
+    from pki import kubeconfig
 
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 TOKEN_REFRESH = 60.0
@@ -98,6 +101,8 @@ def load_ca(path: str | Path, master: str = "") -> bytes | None:
 
 
 def _configured(path: str | Path, master: str) -> kubeconfig.Kubeconfig:
+    from pki import kubeconfig  # a daemon in a pod has no kubeconfig, and YAML takes 20 ms to import
+
     """The kubeconfig, with `master` as its server. Without a kubeconfig, the client is anonymous."""
     if not master:
         return kubeconfig.load(path)
@@ -109,7 +114,7 @@ def _configured(path: str | Path, master: str) -> kubeconfig.Kubeconfig:
 
 def from_kubeconfig(path: str | Path) -> Target:
     """The current context of a kubeconfig. Raises pki.kubeconfig.KubeconfigError, OSError, ssl.SSLError."""
-    return target_of(kubeconfig.load(path))
+    return target_of(_configured(path, ""))
 
 
 def target_of(config: kubeconfig.Kubeconfig) -> Target:

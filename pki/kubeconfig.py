@@ -13,8 +13,9 @@ from typing import Any
 
 import yaml
 
-from apimachinery.userfiles.nodes import Invalid, Node, decoded, located, reading
+from apimachinery.userfiles.nodes import Invalid, Node, located, reading
 from apimachinery.userfiles.shapes import Anything, Field, ListOf, Record, Shape, Switch, Text, suggestion
+from apimachinery.userfiles.text import decoded
 
 log = logging.getLogger(__name__)
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from apimachinery.userfiles.nodes import decoded
+from apimachinery.userfiles.text import decoded
 from apiserver.auth.tokens import refusal_log
 from apiserver.request.user import User, authenticated
 

@@ -12,6 +12,7 @@ from collections.abc import Iterable
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from apimachinery.userfiles.text import decoded
 from controllers.ingress.model import Unsupported, User
 
 MAX_USERS = 1000
@@ -39,7 +40,7 @@ def users_of(secret: Object, key: str | None) -> tuple[User, ...]:
     content = (
         data[key] if key else b"\n".join(b"%s:%s" % (name.encode(), data[name].strip()) for name in data)
     )
-    lines = [line for line in map(str.strip, _decoded(content).split("\n")) if line and line[0] != "#"]
+    lines = [line for line in map(str.strip, decoded(content).split("\n")) if line and line[0] != "#"]
     if not 0 < len(lines) <= MAX_USERS:
         raise Unsupported(f"{subject} must have 1 to {MAX_USERS} users, not {len(lines)}")
     users: dict[str, User] = {}
@@ -53,11 +54,6 @@ def users_of(secret: Object, key: str | None) -> tuple[User, ...]:
 
 def cost_of(users: Iterable[User]) -> int:
     return sum(_cost(user.hash) for user in users)
-
-
-def _decoded(content: bytes) -> str:
-    """PowerShell writes UTF-16."""
-    return content.decode("utf-16" if content.startswith(b"\xff\xfe") else "utf-8-sig", "replace")
 
 
 def _user(line: str, subject: str) -> User:

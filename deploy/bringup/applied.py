@@ -18,7 +18,8 @@ from urllib.parse import urlsplit
 import yaml
 
 from apimachinery import atomicfile
-from apimachinery.userfiles.nodes import content_of, decoded
+from apimachinery.userfiles.nodes import content_of
+from apimachinery.userfiles.text import decoded
 from deploy import topology
 from deploy.bringup import clusters
 from deploy.hosts import started

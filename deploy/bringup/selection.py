@@ -13,7 +13,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from apimachinery.userfiles.nodes import content_of, decoded
+from apimachinery.userfiles.nodes import content_of
+from apimachinery.userfiles.text import decoded
 from deploy import topology
 from deploy.bringup import applied, clusters
 from deploy.hosts import started

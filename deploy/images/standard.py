@@ -49,7 +49,7 @@ DNS_MODULES = (
     "controllers.localpath.app",
     "hardway.webui.app",
 )
-DNS_LAZY_IMPORTS = ("apimachinery.yamlvalues", "pki.selfsigned", "re2")
+DNS_LAZY_IMPORTS = ("pki.kubeconfig", "pki.selfsigned", "re2")
 BROWSER_LIBRARIES = f"{python.HOME}/browser"  # the add-on `40-webui` names this folder
 DNS_REPOSITORY = f"{ownimages.REGISTRY}/clusterdns"
 DAEMONS_REPOSITORY = f"{ownimages.REGISTRY}/daemons"

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import orjson
 
-from apimachinery.userfiles import nodes
+from apimachinery.userfiles.text import decoded
 from componentbase.clock import Clock
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.sync import keyring
@@ -89,7 +89,7 @@ def _json_in(file: Path) -> dict[str, object]:
         raise ValueError("it is not a regular file")
     if about.st_size > MAX_BYTES:
         raise ValueError(f"it has more than {MAX_BYTES >> 20} MiB")
-    text = nodes.decoded(file.read_bytes())
+    text = decoded(file.read_bytes())
     if not text.strip():
         raise ValueError("it is empty")
     try:

@@ -184,9 +184,9 @@ def test_what_is_refused_in_yaml(body: bytes) -> None:
 def test_an_alias_bomb_is_refused_after_little_work(monkeypatch: pytest.MonkeyPatch) -> None:
     copy, copies = yamlvalues._Reader._copy, itertools.count()
 
-    def counted(reader: Any, value: Any) -> Any:
+    def counted(reader: Any, *arguments: Any) -> Any:
         assert next(copies) < 10_000
-        return copy(reader, value)
+        return copy(reader, *arguments)
 
     monkeypatch.setattr(yamlvalues._Reader, "_copy", counted)
     lines = ["a0: &a0 [x, x, x, x, x, x, x, x, x, x]"]

@@ -18,6 +18,7 @@ from apimachinery.objects import Object
 from apimachinery.userfiles import manifestfiles, nodes
 from apimachinery.userfiles import manifests as schema
 from apimachinery.userfiles.nodes import Invalid, Node
+from apimachinery.userfiles.text import decoded
 from hardway.chaos.checks.observed import Remark
 from hardway.chaos.objects import helm
 from hardway.chaos.objects.references import MADE_BY_CLUSTER
@@ -131,7 +132,7 @@ def _templates(content: bytes) -> dict[int, str]:
     """Map each line number to the Helm template that rendered it, using the `# Source:` comments."""
     templates = {}
     template = ""
-    for number, line in enumerate(nodes.decoded(content).splitlines(), start=1):
+    for number, line in enumerate(decoded(content).splitlines(), start=1):
         if line.startswith("---"):
             template = ""
         elif source := SOURCE.fullmatch(line):

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apimachinery.userfiles import nodes
+from apimachinery.userfiles.text import decoded
 from hardway.why.chain import Ref
 
 _KEY = re.compile(r"(?P<indent> *(- +)?)(?P<name>[\w./-]+):(\s+(?P<value>.*))?")
@@ -37,7 +38,7 @@ def path_of(template: str, config_folder: Path) -> Path:
 def line_in(path: Path, about: Ref, field: str) -> int:
     """Return the line of an object's field in a template, or 1 if the file or the object is not found."""
     try:
-        text = nodes.decoded(nodes.content_of(path)) if path.is_file() else ""
+        text = decoded(nodes.content_of(path)) if path.is_file() else ""
     except OSError:
         return 1
     return line_of(text, about, field)
