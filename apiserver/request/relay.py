@@ -12,11 +12,12 @@ from typing import TYPE_CHECKING
 
 from apimachinery import errors
 from apiserver.request.message import AnyResponse, Request, Response, Taken
-from componentbase.http.client import DIAL_TIMEOUT, Headers, dial, read_refusal
-from componentbase.http.stream import CLOSE_TIMEOUT, RawStream
+from componentbase.http.stream import CLOSE_TIMEOUT, DIAL_TIMEOUT, RawStream
 
 if TYPE_CHECKING:
     import httpx
+
+    from componentbase.http.client import Headers
 
 HOP_HEADERS = frozenset(
     {
@@ -45,6 +46,8 @@ async def tunnel(
     If the other server refuses, its response is returned. Raises 400 if the request is no upgrade, OSError or
     ValueError if the server cannot be reached, or has not responded in `seconds`.
     """
+    from componentbase.http.client import dial, read_refusal  # h11 would delay the start
+
     take = request.extensions.get("hardway.upgrade")
     if take is None:
         raise errors.bad_request("Upgrade request required")

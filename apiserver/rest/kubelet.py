@@ -27,7 +27,7 @@ from apiserver.rest.connect import admitted
 from apiserver.rest.resources import Endpoint
 from apiserver.rest.reverseproxy import CONNECT_SECONDS, closing, hand_on
 from componentbase import features, tlsutil
-from componentbase.http.client import DIAL_TIMEOUT
+from componentbase.http.stream import DIAL_TIMEOUT
 
 DEFAULT_PORT = 10250
 MAX_ERROR_BYTES = 4096

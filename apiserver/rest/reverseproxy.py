@@ -16,7 +16,7 @@ from apiserver.request import dialerrors
 from apiserver.request.message import AnyResponse, Request, Response, Stream
 from apiserver.request.relay import HOP_HEADERS, chunks, tunnel
 from apiserver.rest.linkrewriting import Front, rewritten
-from componentbase.http.client import DIAL_TIMEOUT
+from componentbase.http.stream import DIAL_TIMEOUT
 
 if TYPE_CHECKING:
     import httpx

@@ -9,6 +9,8 @@ from typing import cast
 
 READ_LIMIT = 256 * 1024
 """Unread bytes above which the peer must wait."""
+DIAL_TIMEOUT = 30.0
+"""Time for a server to accept a connection and to respond to an upgrade request."""
 CLOSE_TIMEOUT = 3.0
 """Time for the peer to take the last data, if nobody waits for its response any more."""
 

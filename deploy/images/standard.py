@@ -62,7 +62,7 @@ DAEMONS_MODULES = (
     *("controllers.app", "etcdlite.app", "httpx", "metricsserver.app", "pki.selfsigned", "scheduler.app"),
     "clusterdns.coredns",
     # The API server imports these on first use.
-    *("componentbase.streams.websocket", "jwt", "nacl.secret"),
+    *("componentbase.http.client", "componentbase.streams.websocket", "jwt", "nacl.secret"),
 )
 # The programs that static pod manifests run, mapped to their packages.
 DAEMONS_PROGRAMS = {

@@ -13,7 +13,6 @@ from componentbase.portguard import Guard, own_users
 from hardway.webui.headers import PAGE
 from hardway.webui.server import Relay, Static, run
 from kubeclient import transport
-from pki import kubeconfig as kubeconfigs
 
 LOOPBACK = "127.0.0.1"
 
@@ -63,6 +62,8 @@ def page(
 
     `show` is called with the URL. Raises OSError or ValueError if the kubeconfig cannot be used.
     """
+    from pki import kubeconfig as kubeconfigs  # the add-on has no kubeconfig, and starts faster without YAML
+
     config = kubeconfigs.load(kubeconfig)
     target = transport.target_of(config)
 

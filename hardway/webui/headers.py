@@ -1,14 +1,15 @@
-"""Parses, checks and rewrites the start line and headers of HTTP/1.1 messages for the web UI's relay."""
+"""Checks and rewrites the start line and headers of HTTP/1.1 messages for the web UI's relay."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Collection
+from functools import partial
 from urllib.parse import urlsplit
+
+from h11 import InformationalResponse, Request, Response
 
 from componentbase import portguard
 
-END = b"\r\n\r\n"
 PAGE = "/ui/"
 """The URL prefix of the web UI on the relay. No Kubernetes API path starts with it."""
 MARK = "hardway-page=1"
@@ -26,95 +27,59 @@ GUARDS = (
 )
 REPLACED = frozenset({"set-cookie", "connection", "keep-alive", *(name.lower() for name, _ in GUARDS)})
 
-
-class Malformed(ValueError):
-    """Raised when data is not a valid HTTP start line and headers."""
+AnyResponse = Response | InformationalResponse
 
 
-@dataclass(frozen=True)
-class Head:
-    """The start line and headers of an HTTP message, with the headers in their original order."""
-
-    start: str
-    headers: tuple[tuple[str, str], ...]
-
-    @property
-    def method(self) -> str:
-        return self.start.split(" ")[0]
-
-    @property
-    def target(self) -> str:
-        return self.start.split(" ")[1]
-
-    @property
-    def path(self) -> str:
-        return self.target.partition("?")[0]
-
-    def get(self, name: str) -> str:
-        """Return the first value of a header, or "" if it is absent. `name` must be in lower case."""
-        return next((value for key, value in self.headers if key.lower() == name), "")
-
-    @property
-    def upgrades(self) -> bool:
-        """Return True if the request asks for a protocol upgrade, such as to WebSocket."""
-        return "upgrade" in self.get("connection").lower() and bool(self.get("upgrade"))
-
-    def encoded(self) -> bytes:
-        lines = [self.start, *(f"{name}: {value}" for name, value in self.headers)]
-        return "\r\n".join(lines).encode("latin-1") + END
+def value_of(head: Request | AnyResponse, name: str) -> str:
+    """Return the first value of a header, or "" if it is absent. `name` must be in lower case."""
+    return next((value.decode("latin-1") for key, value in head.headers if key.decode() == name), "")
 
 
-def parse(data: bytes) -> Head:
-    """Parse an HTTP start line and headers, given without the final blank line. Raises Malformed."""
-    start, *lines = data.decode("latin-1").split("\r\n")
-    if len(start.split(" ", 2)) != 3 or not start.isprintable():
-        raise Malformed("the first line is not HTTP")
-    headers = []
-    for line in lines:
-        name, colon, value = line.partition(":")
-        if not colon or not name or name != name.strip() or not set("\r\n").isdisjoint(value):
-            raise Malformed("a header is not valid")
-        headers.append((name, value.strip()))
-    return Head(start, tuple(headers))
+def path_of(request: Request) -> str:
+    return request.target.decode().partition("?")[0]
 
 
-def refusal(head: Head) -> str:
+def upgrades(request: Request) -> bool:
+    """Return True if the request asks for a protocol upgrade, such as to WebSocket."""
+    return "upgrade" in value_of(request, "connection").lower() and bool(value_of(request, "upgrade"))
+
+
+def refusal(request: Request) -> str:
     """Return why the relay must reject a request, such as a cross-site origin, or "" if it is allowed."""
-    if not head.target.startswith("/"):
+    path, header = path_of(request), partial(value_of, request)
+    if not path.startswith("/"):
         return portguard.FOREIGN_HOST
-    is_page = head.path == "/" or head.path.startswith(PAGE)
-    if why := portguard.of_request(head.get, may_be_linked=is_page):
+    is_page = path == "/" or path.startswith(PAGE)
+    if why := portguard.of_request(header, may_be_linked=is_page):
         return why
-    is_old_browser = head.get("user-agent").startswith("Mozilla/") and not head.get("sec-fetch-site")
-    has_mark = MARK in (cookie.strip() for cookie in head.get("cookie").split(";"))
-    return (
-        portguard.FOREIGN_PAGE if is_old_browser and not (is_page or has_mark or head.get("origin")) else ""
-    )
+    is_old_browser = header("user-agent").startswith("Mozilla/") and not header("sec-fetch-site")
+    has_mark = MARK in (cookie.strip() for cookie in header("cookie").split(";"))
+    return portguard.FOREIGN_PAGE if is_old_browser and not (is_page or has_mark or header("origin")) else ""
 
 
-def forwarded(head: Head, server: str, token: str = "") -> Head:
+def _without(head: Request | AnyResponse, names: Collection[str]) -> list[tuple[bytes, bytes]]:
+    return [(name, value) for name, value in head.headers.raw_items() if name.decode().lower() not in names]
+
+
+def _encoded(*headers: tuple[str, str]) -> list[tuple[bytes, bytes]]:
+    return [(name.encode(), value.encode("latin-1")) for name, value in headers]
+
+
+def forwarded(request: Request, server: str, token: str = "") -> Request:
     """Rewrite a browser's request headers for the API server at `server`, adding any bearer token."""
     parts = urlsplit(server)
-    kept = [(name, value) for name, value in head.headers if name.lower() not in BROWSERS]
-    connection = "Upgrade" if head.upgrades else "close"
-    own = [("Host", parts.netloc), ("Connection", connection)]
+    own = _encoded(("Host", parts.netloc), ("Connection", "Upgrade" if upgrades(request) else "close"))
     if token:
-        own.append(("Authorization", f"Bearer {token}"))
-    return Head(f"{head.method} {parts.path.rstrip('/')}{head.target} HTTP/1.1", (*own, *kept))
+        own += _encoded(("Authorization", f"Bearer {token}"))
+    target = parts.path.rstrip("/").encode() + request.target
+    return Request(method=request.method, target=target, headers=own + _without(request, BROWSERS))
 
 
-def guarded(head: Head) -> Head:
+def guarded(response: AnyResponse) -> AnyResponse:
     """Rewrite an API response's headers so that it is sandboxed in the browser and sets no cookies.
 
     The connection is closed after the response, unless it is a protocol upgrade.
     """
-    kept = [(name, value) for name, value in head.headers if name.lower() not in REPLACED]
-    connection = head.get("connection") if head.start.split(" ")[1] == "101" else "close"
-    return Head(head.start, (*kept, ("Connection", connection), *GUARDS))
-
-
-def response(status: str, headers: Mapping[str, str] | Iterable[tuple[str, str]], body: bytes) -> bytes:
-    """Build a complete HTTP response with `Connection: close`."""
-    given = headers.items() if isinstance(headers, Mapping) else headers
-    own = (("Content-Length", str(len(body))), ("Connection", "close"))
-    return Head(f"HTTP/1.1 {status}", (*given, *own)).encoded() + body
+    connection = value_of(response, "connection") if response.status_code == 101 else "close"
+    headers = _without(response, REPLACED) + _encoded(("Connection", connection), *GUARDS)
+    return type(response)(status_code=response.status_code, reason=response.reason, headers=headers)

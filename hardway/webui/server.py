@@ -13,27 +13,46 @@ import asyncio
 import contextlib
 import json
 import ssl
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from http import HTTPStatus
 from pathlib import Path
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
+import h11
+
+from componentbase.http.peer import Peer
 from componentbase.http.stream import RawStream
 from componentbase.listening import server_address
 from componentbase.portguard import Guard
-from componentbase.tasks import Background, deadline
+from componentbase.tasks import Background, deadline, until_one_returns
 from hardway.webui import explain, files, headers, totals
-from hardway.webui.headers import PAGE, Head, Malformed
+from hardway.webui.headers import PAGE
 from kubeclient.transport import Target
 
 CONSOLE_PORT = 8443  # the console's default port
 QUESTIONS = {explain.PATH: explain.respond, totals.PATH: totals.respond}
 SETTINGS = "settings"  # the path at which the page reads its default namespace
-MAX_HEAD = 64 * 1024
+JSON_HEADERS = {**files.HEADERS, "Content-Type": "application/json"}
 WAIT_TIMEOUT = 60.0
 """The timeout in seconds for a request's headers. Browsers open connections before they need them."""
 CONNECT_SECONDS = 15.0
 LONGEST = 3600.0
 """The timeout in seconds for the API server to start responding. The API server has its own limits."""
+
+
+class Reply(NamedTuple):
+    """A response that the server makes itself."""
+
+    status: int
+    body: bytes = b""
+    headers: Mapping[str, str] = files.HEADERS
+
+    async def send(self, client: Peer, request: h11.Request) -> None:
+        fields = {**self.headers, "Content-Length": str(len(self.body)), "Connection": "close"}
+        reason = HTTPStatus(self.status).phrase
+        head = h11.Response(status_code=self.status, reason=reason, headers=list(fields.items()))
+        await client.send(head, h11.Data(b"" if request.method == b"HEAD" else self.body), h11.EndOfMessage())
 
 
 class Static:
@@ -43,26 +62,21 @@ class Static:
         self._site = files.Site(files.PAGE, libraries)
         self._settings: dict[str, object] = {}
 
-    async def serve(self, client: RawStream) -> None:
+    async def serve(self, client: Peer) -> None:
         """Read one request from a connection and respond to it."""
-        head = await read_head(client)
-        await client.write(await self.respond(client, head, head.path.lstrip("/")))
+        request = await _read_request(client)
+        reply = await self.respond(client, request, headers.path_of(request).lstrip("/"))
+        await reply.send(client, request)
 
-    async def respond(self, client: RawStream, head: Head, path: str, *more: tuple[str, str]) -> bytes:
-        """Return the HTTP response for a web UI path: the result of a query, the settings or a file."""
-        if head.method == "POST" and path in QUESTIONS:
-            return await _respond_to_question(client, head, QUESTIONS[path])
+    async def respond(self, client: Peer, request: h11.Request, path: str, *more: tuple[str, str]) -> Reply:
+        """Return the response for a web UI path: the result of a query, the settings or a file."""
+        if request.method == b"POST" and path in QUESTIONS:
+            return await _respond_to_question(client, request, QUESTIONS[path])
         if path == SETTINGS:
-            return _json_response(json.dumps(self._settings).encode())
-        return await asyncio.to_thread(self._file, head, path, *more)
-
-    def _file(self, head: Head, path: str, *more: tuple[str, str]) -> bytes:
-        """Return the HTTP response for a static file, or a 404 response if there is no such file."""
-        found = self._site.find(path)
-        if found is None:
-            return headers.response("404 Not Found", files.HEADERS, b"no such page\n")
-        whole = headers.response("200 OK", (*found.headers.items(), *more), found.body)
-        return whole[: len(whole) - len(found.body)] if head.method == "HEAD" else whole
+            return Reply(200, json.dumps(self._settings).encode(), JSON_HEADERS)
+        if found := await asyncio.to_thread(self._site.find, path):
+            return Reply(200, found.body, {**found.headers, **dict(more)})
+        return Reply(404, b"no such page\n")
 
 
 class Relay(Static):
@@ -81,35 +95,33 @@ class Relay(Static):
         self._target, self._guard = target, guard
         self._elsewhere = {"/": PAGE, f"{PAGE}console": f"http://127.0.0.1:{console_port}/"}
 
-    async def serve(self, client: RawStream) -> None:
-        assert client.transport is not None
-        stranger = self._guard.of_connection(*map(client.transport.get_extra_info, ("peername", "sockname")))
-        head = await read_head(client)
-        path = head.path
-        if refusal := stranger or headers.refusal(head):
-            await client.write(headers.response("403 Forbidden", files.HEADERS, f"{refusal}\n".encode()))
+    async def serve(self, client: Peer) -> None:
+        transport = client.stream.transport
+        assert transport is not None
+        stranger = self._guard.of_connection(*map(transport.get_extra_info, ("peername", "sockname")))
+        request = await _read_request(client)
+        path = headers.path_of(request)
+        if refusal := stranger or headers.refusal(request):
+            await Reply(403, f"{refusal}\n".encode()).send(client, request)
         elif path in self._elsewhere:
-            await client.write(headers.response("303 See Other", {"Location": self._elsewhere[path]}, b""))
+            await Reply(303, headers={"Location": self._elsewhere[path]}).send(client, request)
         elif path.startswith(PAGE):
             cookie = f"{headers.MARK}; Path=/; HttpOnly; SameSite=Strict"
-            await client.write(
-                await self.respond(client, head, path.removeprefix(PAGE), ("Set-Cookie", cookie))
-            )
+            reply = await self.respond(client, request, path.removeprefix(PAGE), ("Set-Cookie", cookie))
+            await reply.send(client, request)
         else:
-            await self._pass_on(client, head)
+            await self._pass_on(client, request)
 
-    async def _pass_on(self, client: RawStream, head: Head) -> None:
+    async def _pass_on(self, client: Peer, request: h11.Request) -> None:
         try:
-            upstream = await self._connect()
+            upstream = Peer(h11.CLIENT, await self._connect())
         except (OSError, TimeoutError) as error:
-            await client.write(_unreachable(f"{self._target.server} does not respond: {error}"))
+            await _unreachable(f"{self._target.server} does not respond: {error}").send(client, request)
             return
-        try:
+        with contextlib.closing(upstream.stream):
             token = self._target.token() if self._target.token else ""
-            await upstream.write(headers.forwarded(head, self._target.server, token).encoded())
-            await _join(client, upstream)
-        finally:
-            upstream.close()
+            await upstream.send(headers.forwarded(request, self._target.server, token))
+            await _join(client, upstream, upgrades=headers.upgrades(request))
 
     async def _connect(self) -> RawStream:
         parts = urlsplit(self._target.server)
@@ -121,77 +133,65 @@ class Relay(Static):
         return stream
 
 
-async def read_head(stream: RawStream, timeout: float = WAIT_TIMEOUT) -> Head:
-    """Read and parse an HTTP message's start line and headers, leaving the body in the stream.
-
-    Raises Malformed if they are incomplete or invalid, and OSError if reading fails.
-    """
-    data = b""
-    async with deadline(timeout, "read the HTTP headers"):
-        while headers.END not in data:
-            more = await stream.read()
-            if not more or len(data) > MAX_HEAD:
-                raise Malformed("incomplete headers" if data else "no request")
-            data += more
-    head, _, rest = data.partition(headers.END)
-    stream.unread(rest)
-    return headers.parse(head)
+async def _read_request(client: Peer) -> h11.Request:
+    async with deadline(WAIT_TIMEOUT, "read the HTTP headers"):
+        return await client.request()
 
 
-async def _respond_to_question(client: RawStream, head: Head, respond: Callable[[bytes], bytes]) -> bytes:
-    length = head.get("content-length")
-    if not (length.isdecimal() and len(length) < 20):
-        return headers.response("411 Length Required", files.HEADERS, b"the request needs a Content-Length")
+async def _respond_to_question(
+    client: Peer, request: h11.Request, respond: Callable[[bytes], bytes]
+) -> Reply:
+    length = headers.value_of(request, "content-length")
+    if not length or headers.value_of(request, "transfer-encoding"):
+        return Reply(411, b"the request needs a Content-Length")
     if int(length) > explain.MAX_BODY:
-        text = f"the objects are larger than {explain.MAX_BODY >> 20} MiB; use `hardway why`"
-        return headers.response("413 Content Too Large", files.HEADERS, text.encode())
+        return Reply(
+            413, f"the objects are larger than {explain.MAX_BODY >> 20} MiB; use `hardway why`".encode()
+        )
     body = bytearray()
     async with deadline(WAIT_TIMEOUT, "read the request body"):
-        while len(body) < int(length) and (more := await client.read()):
-            body += more
+        while piece := await client.piece():
+            body += piece
     try:
-        result = await asyncio.to_thread(respond, bytes(body))
+        return Reply(200, await asyncio.to_thread(respond, bytes(body)), JSON_HEADERS)
     except ValueError as error:
-        return headers.response("400 Bad Request", files.HEADERS, f"invalid request: {error}".encode())
-    return _json_response(result)
+        return Reply(400, f"invalid request: {error}".encode())
 
 
-def _json_response(body: bytes) -> bytes:
-    return headers.response("200 OK", {**files.HEADERS, "Content-Type": "application/json"}, body)
-
-
-def _unreachable(message: str) -> bytes:
+def _unreachable(message: str) -> Reply:
     """Build a 502 response with a Kubernetes Status body, so that the web UI shows it like any API error."""
     status = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": 502, "message": message}
-    return headers.response(
-        "502 Bad Gateway", {"Content-Type": "application/json"}, json.dumps(status).encode()
-    )
+    return Reply(502, json.dumps(status).encode(), JSON_HEADERS)
 
 
-class _Over(Exception):
-    """One side has closed the connection."""
-
-
-async def _join(client: RawStream, upstream: RawStream) -> None:
+async def _join(client: Peer, upstream: Peer, *, upgrades: bool) -> None:
     """Relay the request body to the API server and the response to the browser, until either side closes."""
 
     async def up() -> None:
-        while data := await client.read():
-            await upstream.write(data)
-        raise _Over
+        await _copy_body(client, upstream)
+        rest = client.leave_http()
+        while data := await rest.read():  # this also ends a watch when the browser closes the connection
+            if upgrades:
+                await upstream.stream.write(data)
 
     async def down() -> None:
-        await client.write(headers.guarded(await read_head(upstream, LONGEST)).encoded())
-        while data := await upstream.read():
-            await client.write(data)
-        raise _Over
+        async with deadline(LONGEST, "read the response headers"):
+            response = await upstream.response()
+        await client.send(headers.guarded(response))
+        if response.status_code != 101:
+            await _copy_body(upstream, client)
+            return
+        rest = upstream.leave_http()
+        while data := await rest.read():
+            await client.stream.write(data)
 
-    try:
-        async with asyncio.TaskGroup() as ways:
-            ways.create_task(up(), name="relay-up")
-            ways.create_task(down(), name="relay-down")
-    except* (_Over, Malformed, OSError):
-        pass
+    await until_one_returns(up(), down())
+
+
+async def _copy_body(source: Peer, target: Peer) -> None:
+    while piece := await source.piece():
+        await target.send(h11.Data(piece))
+    await target.send(h11.EndOfMessage())
 
 
 async def run(host: str, port: int, serving: Callable[[int], Static]) -> None:
@@ -202,8 +202,12 @@ async def run(host: str, port: int, serving: Callable[[int], Static]) -> None:
     async with Background("webui") as background:
 
         async def connection(client: RawStream) -> None:
-            with contextlib.closing(client), contextlib.suppress(Malformed, OSError, TimeoutError):
-                await chosen.serve(client)
+            try:
+                await chosen.serve(Peer(h11.SERVER, client))
+            except* (h11.ProtocolError, OSError):
+                pass  # one side has closed the connection, is too slow, or does not speak HTTP
+            finally:
+                client.close()
 
         class Accepted(RawStream):
             """A connection accepted from a browser."""

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import pytest
+from h11 import InformationalResponse, Request, Response
 
-from hardway.webui.headers import MARK, Head, Malformed, forwarded, guarded, parse, refusal
+from hardway.webui.headers import MARK, forwarded, guarded, refusal, value_of
 
 OLD = {"User-Agent": "Mozilla/5.0"}
 
 
-def request(target: str = "/api", **headers: str) -> Head:
+def request(target: str = "/api", **headers: str) -> Request:
     given = {"Host": "127.0.0.1:8080", "Cookie": "other=1"} | headers
-    return Head(f"GET {target} HTTP/1.1", tuple((name, value) for name, value in given.items() if value))
+    return Request(
+        method="GET", target=target, headers=[(name, value.encode()) for name, value in given.items()]
+    )
 
 
 @pytest.mark.parametrize(
@@ -30,7 +33,7 @@ def request(target: str = "/api", **headers: str) -> Head:
         (request(Cookie=f'prefs={{"theme":"dark"}}; name=Ann Lee; ü=\x01; {MARK}', **OLD), ""),
     ],
 )
-def test_who_may_use_the_relay(head: Head, reason: str) -> None:
+def test_who_may_use_the_relay(head: Request, reason: str) -> None:
     found = refusal(head)
     assert reason in found and bool(found) == bool(reason)
 
@@ -38,8 +41,8 @@ def test_who_may_use_the_relay(head: Head, reason: str) -> None:
 def test_a_request_gets_the_users_credentials_and_loses_the_browsers() -> None:
     asked = request("/api/v1/pods?limit=1", Authorization="Basic x", Origin="http://a", Accept="text/plain")
     sent = forwarded(asked, "https://cluster.example:6443/front/", token="secret")
-    assert sent.start == "GET /front/api/v1/pods?limit=1 HTTP/1.1"
-    assert sent.headers == (
+    assert (sent.method, sent.target) == (b"GET", b"/front/api/v1/pods?limit=1")
+    assert tuple((name.decode(), value.decode()) for name, value in sent.headers.raw_items()) == (
         ("Host", "cluster.example:6443"),
         ("Connection", "close"),
         ("Authorization", "Bearer secret"),
@@ -50,36 +53,20 @@ def test_a_request_gets_the_users_credentials_and_loses_the_browsers() -> None:
 def test_an_upgrade_stays_one() -> None:
     asked = request(Connection="keep-alive, Upgrade", Upgrade="websocket")
     sent = forwarded(asked, "https://a")
-    assert (sent.get("connection"), sent.get("upgrade")) == ("Upgrade", "websocket")
-    assert sent.get("authorization") == ""
+    assert (value_of(sent, "connection"), value_of(sent, "upgrade")) == ("Upgrade", "websocket")
+    assert value_of(sent, "authorization") == ""
 
 
 def test_a_response_cannot_run_scripts_or_set_cookies() -> None:
-    response = Head("HTTP/1.1 200 OK", (("content-security-policy", "x"), ("Set-Cookie", "a=b"), ("A", "b")))
+    response = Response(
+        status_code=200, headers=[("content-security-policy", "x"), ("Set-Cookie", "a=b"), ("A", "b")]
+    )
     safe = guarded(response)
-    assert safe.get("content-security-policy").startswith("sandbox")
-    assert (safe.get("set-cookie"), safe.get("a"), safe.get("connection")) == ("", "b", "close")
-    assert guarded(Head("HTTP/1.1 101 Yes", (("Connection", "upgrade"),))).get("connection") == "upgrade"
-
-
-def test_heads_are_read_and_written_unchanged() -> None:
-    data = b"GET /a HTTP/1.1\r\nHost: x\r\nAccept: a\r\nAccept: b\r\n\r\n"
-    assert parse(data.removesuffix(b"\r\n\r\n")).encoded() == data
-
-
-@pytest.mark.parametrize(
-    "data",
-    [
-        b"",
-        b"GET /",
-        b"GET / HTTP/1.1\r\nno colon",
-        b"GET / HTTP/1.1\r\n: x",
-        b"GET / HTTP/1.1\r\na : x",
-        b"GET / HTTP/1.1\r\na: b\nc: d",
-        b"GET /\n/x HTTP/1.1",
-        b"GET / HTTP/1.1\r\n folded: x",
-    ],
-)
-def test_other_bytes_are_refused(data: bytes) -> None:
-    with pytest.raises(Malformed):
-        parse(data)
+    assert value_of(safe, "content-security-policy").startswith("sandbox")
+    assert (value_of(safe, "set-cookie"), value_of(safe, "a"), value_of(safe, "connection")) == (
+        "",
+        "b",
+        "close",
+    )
+    switching = InformationalResponse(status_code=101, headers=[("Connection", "upgrade")])
+    assert value_of(guarded(switching), "connection") == "upgrade"

@@ -8,6 +8,7 @@ import re
 from collections.abc import Awaitable, Callable
 
 import httpx
+import pytest
 
 from hardway.console.server import PAGE as CONSOLE
 from hardway.webui import files
@@ -105,6 +106,83 @@ def test_requests_go_to_the_api_as_the_user() -> None:
     (got,) = relayed(ok, ask)
     assert got.startswith(b"POST /api/v1/pods ") and got.endswith(b"x" * 300_000)
     assert b"Authorization: Bearer mine\r\n" in got
+
+
+def exchanged(respond: Respond, data: bytes) -> tuple[list[bytes], bytes]:
+    """Send bytes to a relay. Returns what the API got, and all that the relay sent back."""
+    returned: list[bytes] = []
+
+    async def ask(client: httpx.AsyncClient) -> None:
+        reader, writer = await asyncio.open_connection("127.0.0.1", client.base_url.port)
+        writer.write(data)
+        returned.append(await reader.read())
+        writer.close()
+        await writer.wait_closed()
+
+    return relayed(respond, ask), returned[0]
+
+
+HOST = b"Host: 127.0.0.1\r\n"
+
+
+def test_headers_keep_their_order_and_get_proper_line_ends() -> None:
+    (got,), _ = exchanged(ok, b"GET /a HTTP/1.1\r\n%bAccept: b\nc: d\r\nAccept: a\r\n\r\n" % HOST)
+    assert got.startswith(b"GET /a HTTP/1.1\r\n") and got.endswith(b"Accept: b\r\nc: d\r\nAccept: a\r\n\r\n")
+
+
+@pytest.mark.parametrize(
+    "start",
+    [
+        b"",
+        b"GET /",
+        b"GET / HTTP/1.1\r\nno colon",
+        b"GET / HTTP/1.1\r\n: x",
+        b"GET / HTTP/1.1\r\na : x",
+        b"GET / HTTP/1.1\r\na: b\rc: d",
+        b"GET /\n/x HTTP/1.1",
+        b"GET / HTTP/1.1\r\n folded: x",
+    ],
+)
+def test_other_bytes_are_refused(start: bytes) -> None:
+    assert exchanged(ok, b"%b\r\n%b\r\n" % (start, HOST)) == ([], b"")
+
+
+@pytest.mark.parametrize(
+    "rest", [b"Transfer-Encoding: chunked\r\n\r\n2\r\nhe\r\n3\r\nllo\r\n0\r\n\r\n", b"\r\nhello"]
+)
+def test_a_body_without_a_length_arrives_whole(rest: bytes) -> None:
+    async def ask(client: httpx.AsyncClient) -> None:
+        assert (await client.get("/api")).text == "hello"
+
+    assert len(relayed(lambda _: b"HTTP/1.1 200 OK\r\n" + rest, ask)) == 1
+
+
+def test_bytes_pass_both_ways_after_an_upgrade_and_the_api_sees_the_browser_leave() -> None:
+    upgrade, left = b"Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n", asyncio.Event()
+
+    async def api(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"HTTP/1.1 101 Switching Protocols\r\n%bfirst " % upgrade)
+        while data := await reader.read(100):
+            writer.write(data)
+        writer.close()
+        left.set()
+
+    async def use(port: int) -> None:
+        reader, writer = await asyncio.open_connection("127.0.0.1", port)
+        writer.write(b"GET /exec HTTP/1.1\r\n%b%bearly " % (HOST, upgrade))
+        assert (await reader.readuntil(b"\r\n\r\n")).startswith(b"HTTP/1.1 101 ")
+        writer.write(b"late")
+        assert await reader.readexactly(16) == b"first early late"
+        writer.close()
+        await left.wait()
+
+    async def everything() -> None:
+        async with await asyncio.start_server(api, "127.0.0.1", 0) as upstream:
+            target = Target(f"http://127.0.0.1:{upstream.sockets[0].getsockname()[1]}")
+            await _served(lambda _: Relay(target, guards.of(), LIBRARIES), use)
+
+    asyncio.run(everything())
 
 
 def test_the_page_has_no_secret_and_any_path_gets_a_response() -> None:
