@@ -7,8 +7,7 @@ from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Iterable, Sequence
-from html import escape
+from collections.abc import Sequence
 from itertools import pairwise
 
 from apimachinery import objects as o
@@ -17,51 +16,26 @@ from hardway.application.output import summary
 from hardway.application.verdict.verdict import PASSED, Verdict
 from hardway.chaos.checks.observed import PodHistory, Requests
 from hardway.chaos.checks.record import Run
-from hardway.chaos.reports import report, timeline
+from hardway.chaos.reports import timeline
+from hardway.chaos.reports.rendering import render
 from hardway.chaos.reports.timeline import BAR, Picture
 from hardway.why.chain import Ref
 
 POD_HEIGHT = 7.0
 LABEL_LETTERS = 15
-LEGEND = (
-    "A Service port is shown in red while it is losing requests. Each thin bar is a pod: "
-    "green while it is ready, "
-    "and amber while it is starting or stopping. Hover over a bar to see the pod's name and worker."
-)
 
 
 def draw(title: str, verdicts: Sequence[Verdict], subject: Subject) -> str:
-    return report.document(title, "".join(_section(verdict, subject) for verdict in verdicts))
-
-
-def _sentences(text: str) -> str:
-    return re.sub("`([^`]+)`", r"<code>\1</code>", escape(text))
-
-
-def _row(cells: Iterable[str], tag: str = "td") -> str:
-    return "<tr>" + "".join(f"<{tag}>{_sentences(cell)}</{tag}>" for cell in cells) + "</tr>"
-
-
-def _section(verdict: Verdict, subject: Subject) -> str:
-    run = verdict.run
-    colour = "held" if verdict.result == PASSED else "violated"
-    parts = [
-        f'<h2 class="{colour}">{escape(summary.headline(verdict))}</h2>',
-        f'<p class="dim">{escape(run.scenario.title)}. Seed {run.seed}.</p>',
-    ]
-    for group in summary.groups(verdict.findings):
-        parts.append(f"<h3>{escape(summary.title(group, subject))}</h3>")
-        parts.append(f"<table>{''.join(map(_row, summary.details(group, subject)))}</table>")
-    if run.start:
-        parts.append(f'{_timeline(run)}<p class="small">{LEGEND}</p>')
-    for headings, rows in summary.tables(run):
-        head = _row(map(str.lower, headings), "th")
-        parts.append(f"<table>{head}{''.join(map(_row, rows))}</table>")
-    for heading, items in summary.sections(verdict):
-        parts.append(
-            f"<h3>{heading}</h3><ul>{''.join(f'<li>{_sentences(item)}</li>' for item in items)}</ul>"
-        )
-    return f"<section>{''.join(parts)}</section>"
+    return render(
+        "application.html",
+        title=title,
+        verdicts=verdicts,
+        subject=subject,
+        summary=summary,
+        PASSED=PASSED,
+        code_spans=re.compile("`([^`]+)`").split,
+        draw_timeline=_timeline,
+    )
 
 
 def _timeline(run: Run) -> str:

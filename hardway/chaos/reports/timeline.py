@@ -1,18 +1,18 @@
 """Draws the timeline of one chaos run: faults, leaders, writes, errors, the Deployment and its Service.
 
-The result is inline SVG. Its colours come from the page's style sheet, for light and dark mode. This module
-does no I/O.
+The result is inline SVG. Its colours come from the page's style sheet, for light and dark mode.
 """
 
 from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable, Sequence
-from html import escape
 from itertools import pairwise
+from typing import NamedTuple
 
 from hardway.chaos.checks import cpu
 from hardway.chaos.checks.record import Run, Strike, leaders
+from hardway.chaos.reports.rendering import render
 
 WIDTH, LEFT, RIGHT = 1000, 150, 16
 LANE, GAP, BAR = 64, 12, 18
@@ -26,14 +26,24 @@ LONGEST_HOST = 13
 LETTER = 7  # the typical width of a character
 
 
-def _rect(x: float, y: float, width: float, height: float, kind: str, title: str = "") -> str:
-    tip = f"<title>{escape(title)}</title>" if title else ""
-    box = f'x="{x:.1f}" y="{y:.1f}" width="{max(width, 0.0):.1f}" height="{height:.1f}"'
-    return f'<rect class="{kind}" {box}>{tip}</rect>'
+class Shape(NamedTuple):
+    """An SVG element. The text of a rectangle is its tooltip."""
+
+    tag: str
+    attributes: dict[str, str]
+    text: str = ""
 
 
-def _text(x: float, y: float, words: str, kind: str = "", anchor: str = "start") -> str:
-    return f'<text class="{kind}" x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}">{escape(words)}</text>'
+def _shape(tag: str, kind: str, text: str = "", **numbers: float) -> Shape:
+    return Shape(tag, {"class": kind} | {name: f"{number:.1f}" for name, number in numbers.items()}, text)
+
+
+def _rect(x: float, y: float, width: float, height: float, kind: str, title: str = "") -> Shape:
+    return _shape("rect", kind, title, x=x, y=y, width=max(width, 0.0), height=height)
+
+
+def _text(x: float, y: float, words: str, kind: str = "", anchor: str = "start") -> Shape:
+    return Shape("text", {"class": kind, "x": f"{x:.1f}", "y": f"{y:.1f}", "text-anchor": anchor}, words)
 
 
 def histogram(times: Iterable[float], start: float, end: float, width: float = BIN) -> list[int]:
@@ -69,7 +79,7 @@ class Picture:
         self.end = max(run.end, run.start + 1.0, *(violation.at for violation in self.violations))
         # In narrow bins, the pauses of a light load would look like outages.
         self.bin = BIN if run.scenario.work.pause < BIN / 2 else math.ceil(2 * run.scenario.work.pause)
-        self.parts: list[str] = []
+        self.parts: list[Shape] = []
         self.y = 8.0
 
     def x(self, at: float) -> float:
@@ -102,13 +112,14 @@ class Picture:
         bands = self.bands()
         self.axis()
         words = f"Timeline of {self.run.scenario.title}: {content}"
-        head = f'<svg viewBox="0 0 {WIDTH} {self.y + AXIS:.0f}" role="img" aria-label="{escape(words)}">'
-        return f"{head}{bands}{''.join(self.parts)}</svg>"
+        return render(
+            "timeline.html", width=WIDTH, height=self.y + AXIS, description=words, shapes=bands + self.parts
+        )
 
-    def bands(self) -> str:
+    def bands(self) -> list[Shape]:
         """Return the background bands that mark when faults were active."""
         edges = [self.edges(strike) for strike in self.run.strikes if strike.has_happened]
-        return "".join(_rect(left, 0, right - left, self.y, "band") for left, right in edges)
+        return [_rect(left, 0, right - left, self.y, "band") for left, right in edges]
 
     def edges(self, strike: Strike) -> tuple[float, float]:
         """Return the left and right edges of a fault's bar in the timeline.
@@ -213,10 +224,9 @@ class Picture:
         ]
         line = " ".join(f"{x:.1f},{y:.1f}" for x, y in points)
         floor = top + height
-        self.parts.append(
-            f'<polygon class="area {kind}" points="{points[0][0]:.1f},{floor:.1f} {line} '
-            f'{points[-1][0]:.1f},{floor:.1f}"/><polyline class="line {kind}" points="{line}"/>'
-        )
+        area = f"{points[0][0]:.1f},{floor:.1f} {line} {points[-1][0]:.1f},{floor:.1f}"
+        self.parts.append(Shape("polygon", {"class": f"area {kind}", "points": area}))
+        self.parts.append(Shape("polyline", {"class": f"line {kind}", "points": line}))
 
     def errors(self, top: float, height: float) -> None:
         failed = [*self.run.etcd_failed(), *self.run.counters.failed_at]
@@ -263,7 +273,7 @@ class Picture:
         step = next((step for step in STEPS if length / step <= MARKS), STEPS[-1])
         for second in range(0, int(length) + 1, step):
             x = self.x(self.start + second)
-            self.parts.insert(0, f'<line class="grid" x1="{x:.1f}" x2="{x:.1f}" y1="0" y2="{self.y:.1f}"/>')
+            self.parts.insert(0, _shape("line", "grid", x1=x, x2=x, y1=0, y2=self.y))
             self.parts.append(_text(x, self.y + 14, f"{second} s", "small", "middle"))
 
 

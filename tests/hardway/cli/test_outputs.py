@@ -59,7 +59,7 @@ def config_for(*clusters: str) -> bytes:
 OWN: dict[Output, Callable[[], bytes]] = {
     archive.BACKUP: backup,
     machines.BUNDLE: bundle,
-    files.REPORT: lambda: report.document("lab", "").encode(),
+    files.REPORT: lambda: report.page("lab", []).encode(),
     files.JUNIT: lambda: junit.document([], None).encode(),
     files.SARIF: lambda: sarif.document([], None).encode(),
     files.HISTORY: lambda: json.dumps(to_json(History())).encode(),

@@ -11,6 +11,7 @@ from etcdlite.raft.node import RawNode
 from etcdlite.raft.state import RaftConfig
 from etcdlite.raft.types import ConfState, SnapshotMeta
 from hardway.chaos.checks import elections
+from hardway.chaos.reports.report import draw_elections
 from hardway.simulation.rafttrace import STEPS_AFTER_WIN, RaftTrace
 from tests.support import virtualsleep
 
@@ -159,8 +160,8 @@ def test_only_the_first_elections_are_recorded(members):
     for _ in range(elections.MAX_ELECTIONS + 1):
         members.elect(1)
     assert members.titles() == [f"a wins the election for term {term}" for term in range(2, 12)]
-    assert "Only the first 10" in elections.draw(members.trace.elections, "abc", 0)
-    assert "Only the first" not in elections.draw(members.trace.elections[1:], "abc", 0)
+    assert "Only the first 10" in draw_elections(members.trace.elections, "abc", 0)
+    assert "Only the first" not in draw_elections(members.trace.elections[1:], "abc", 0)
     assert not any("set-up" in row for row in rows(members.trace.elections[0]))
 
 
@@ -208,7 +209,7 @@ def test_a_row_marks_what_has_changed_and_who_is_down():
             12.0, "a", "b", "VoteReply", "", {"a": elections.Member("leader", 1, 1, before.log)}
         ),
     ]
-    page = elections.draw([elections.Election(12.0, "a", 1, steps)] * 2, "ab", 10.0)
+    page = draw_elections([elections.Election(12.0, "a", 1, steps)] * 2, "ab", 10.0)
     assert (page.count('"election" open'), page.index('"election" open') < page.index('"election">')) == (
         1,
         True,
@@ -223,4 +224,4 @@ def test_a_row_marks_what_has_changed_and_who_is_down():
         '<span class="entry term1">2<sub>1</sub></span></td><td class="member"><span class="violated">down'
         in second
     )
-    assert "No member has campaigned" in elections.draw([], "ab", 0)
+    assert "No member has campaigned" in draw_elections([], "ab", 0)

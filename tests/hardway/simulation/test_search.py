@@ -16,6 +16,7 @@ from hardway.chaos.checks import elections
 from hardway.chaos.checks.cases import Tally
 from hardway.chaos.checks.elections import Election, Member, RaftStep
 from hardway.chaos.checks.record import CheckResult, Run, Simulated
+from hardway.chaos.reports.report import draw_elections
 from hardway.cli import app
 from hardway.simulation import commands, search
 from hardway.simulation.frozen import FrozenStore
@@ -152,7 +153,7 @@ def test_the_table_of_an_election_marks_what_has_changed():
         RaftStep(2, "a", "b", "VoteReply", "", {"a": leader}),
     ]
     won, failed = Election(2, "a", 2, steps), Election(3, "b", 3, steps, is_won=False, attempts=1)
-    page = elections.draw([won, failed], ["a", "b"], 0)
+    page = draw_elections([won, failed], ["a", "b"], 0)
     assert re.findall(r"<details[^>]*?( open)?><summary>([^<]*)", page) == [
         (" open", "2.0 s: a wins the election for term 2"),
         ("", "3.0 s: b campaigns for term 3 and fails once; the run ends first"),
@@ -162,7 +163,7 @@ def test_the_table_of_an_election_marks_what_has_changed():
         page.count(words)
         for words in ("&rarr;", "member acts", ">down<", "entry committed", "Only the first")
     ] == [2, 2, 4, 4, 0]
-    assert "Only the first" in elections.draw([won, *[failed] * elections.MAX_ELECTIONS], ["a"], 0)
-    assert "No member has campaigned" in elections.draw([], ["a"], 0)
+    assert "Only the first" in draw_elections([won, *[failed] * elections.MAX_ELECTIONS], ["a"], 0)
+    assert "No member has campaigned" in draw_elections([], ["a"], 0)
     failed.attempts = 2
     assert "fails 2 times" in str(failed)

@@ -53,7 +53,7 @@ def test_what_was_not_judged_has_not_held() -> None:
 def test_the_legend_explains_each_colour_of_the_picture() -> None:
     run = runs.good()
     classes = set(" ".join(re.findall(r'<rect class="([^"]*)"', timeline.draw(run))).split())
-    fills = dict(re.findall(r"svg \.(\w+) \{ fill: var\((--[\w-]+)\)", report.STYLE))
+    fills = dict(re.findall(r"svg \.(\w+) \{ fill: var\((--[\w-]+)\)", report.page("lab", [])))
     used = {fills[name] for name in classes & fills.keys()}
     assert used - {"--band"} <= {colour for colour, _ in report.LEGEND}
     assert fills["reign0"] == "--leader"

@@ -156,7 +156,7 @@ def explained(journal, what="Pod default/p", at=99, run=None, **fields):
 
 
 def drawn(journal, **fields):
-    return page.draw(runs.quiet(), explained(journal, **fields), "promise", "")
+    return page.draw(runs.quiet(), explained(journal, **fields), "promise")
 
 
 def test_the_page_names_who_broke_the_rule_or_should_have_acted():
