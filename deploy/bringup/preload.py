@@ -18,6 +18,7 @@ from deploy.system import sources
 LATER = {
     "apiserver": (
         "apiserver.auth.pb.externaljwt_pb2",
+        "componentbase.http.client",
         "componentbase.streams.websocket",
         "httpx",
     ),
@@ -33,6 +34,7 @@ LATER = {
         "anyio._backends._asyncio",
     ),
 }
+LATER_IN_ALL = ("pki.kubeconfig",)
 LATER_WITH_TRACING = ("componentbase.tracing.sdk",)  # it is large, so clusters without tracing skip it
 # Numeric libraries start one thread per core when they are imported, but a parent that forks must be
 # single-threaded.
@@ -44,7 +46,7 @@ def import_daemons(packages: Iterable[str], *, tracing: bool) -> list[str]:
     os.environ.update({name: value for name, value in SINGLE_THREAD.items() if name not in os.environ})
     sources.at_import()  # first, so that an edit made during the imports is detected
     problems = []
-    common = LATER_WITH_TRACING if tracing else ()
+    common = (*LATER_IN_ALL, *(LATER_WITH_TRACING if tracing else ()))
     gc.disable()  # imports create many objects and little garbage
     for package in packages:
         try:
