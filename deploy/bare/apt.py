@@ -17,8 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from apimachinery import atomicfile
-from deploy.bare import layout
-from deploy.bare.openpgp import Signer
+from deploy.bare import aptkey, layout
 from deploy.images.oci import Entry, write_layer
 from ociimage import platforms
 
@@ -91,7 +90,7 @@ class Repositories:
     """Serves the packages in one folder as flat apt repositories (see sources.list(5))."""
 
     folder: Path
-    signer: Signer
+    keys: Path
 
     def find(self, path: str) -> Path | bytes | None:
         """Return the file or generated content for a URL path, or None if there is none.
@@ -102,7 +101,7 @@ class Repositories:
         if wanted is None:
             return None
         if wanted["file"] == "Release.key":
-            return self.signer.public_key(b"Hardway's bare hosts")
+            return aptkey.public(self.keys)
         packages = sorted(self.folder.glob(f"*_{wanted['minor']}.*.deb"))
         if not packages:
             return None
@@ -112,7 +111,7 @@ class Repositories:
             case "Release":
                 return self._release(packages)
             case "Release.gpg":
-                return self.signer.sign(self._release(packages))
+                return aptkey.sign(self.keys, self._release(packages))
             case name:
                 return next((each for each in packages if each.name == name), None)
 

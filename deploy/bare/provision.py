@@ -16,7 +16,7 @@ from pathlib import Path
 from apimachinery import strictpath
 from componentbase import linux
 from deploy import ROOT
-from deploy.bare import layout
+from deploy.bare import aptkey, layout
 from deploy.bare.layout import UNITS
 from deploy.hosts import allowlist
 
@@ -82,6 +82,7 @@ def install(name: str) -> None:
         Path(path).mkdir(exist_ok=True)
     for folder in map(Path, REPLACED):
         _replace(folder)
+    aptkey.migrate_keyrings(layout.KEYS)
 
 
 def _prepare_egress() -> None:

@@ -24,7 +24,6 @@ from clusterdns.records import Record, Result, Status
 from componentbase import log, tasks, tlsutil
 from componentbase.http import server
 from deploy.bare import apt, downloads, images, layout, notices, realimages, relays
-from deploy.bare.openpgp import Signer
 from deploy.gateway import prepare, pulls, resolver, substitutes
 from deploy.images.errors import ImageError
 from deploy.plan.state import IMAGES, State
@@ -133,8 +132,7 @@ def main() -> int:
     """Serve until SIGTERM, and return the exit code."""
     log.setup("registry", 0)
     context = tlsutil.server_context(layout.KEYS / "registry.pem", layout.KEYS / "registry-key.pem")
-    signer = Signer((layout.KEYS / "ca-key.pem").read_bytes())  # so that the apt key lasts as long as the CA
-    packages = apt.Repositories(Path(layout.DOWNLOADS, downloads.PACKAGES), signer)
+    packages = apt.Repositories(Path(layout.DOWNLOADS, downloads.PACKAGES), layout.KEYS)
     return tasks.run(lambda: _serve(context, packages))
 
 

@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives import serialization
 
 from deploy.access.control import HostDown
 from deploy.access.goals import tail
-from deploy.bare import access, downloads, egress, installed, isolation, layout, selftest
+from deploy.bare import access, aptkey, downloads, egress, installed, isolation, layout, selftest
 from deploy.bare.access import BareHost
 from deploy.bringup import doctor
 from deploy.bringup.finding import render
@@ -132,7 +132,7 @@ def _preflight(state: State, described: Topology, say: Callable[[str], None]) ->
 
 
 def _make_keys(keys: Path) -> None:
-    """Create the registry's CA and certificate and the jumpbox's SSH key, unless they exist."""
+    """Create the registry's CA, certificate and apt key, and the jumpbox's SSH key, unless they exist."""
     keys.mkdir(mode=0o700, exist_ok=True)
     now = utc_now()
     profile = Profile(common_name="registry", dns=layout.SERVED_NAMES, usages=frozenset({Usage.SERVER}))
@@ -140,6 +140,7 @@ def _make_keys(keys: Path) -> None:
     public = ca.ensure_key(keys / "ssh-key.pem").public_key()
     line = public.public_bytes(serialization.Encoding.OpenSSH, serialization.PublicFormat.OpenSSH)
     (keys / "ssh.pub").write_bytes(line + b" agent@jumpbox\n")
+    aptkey.ensure(keys)
 
 
 def _shared_mounts(state: State) -> dict[str, Path]:

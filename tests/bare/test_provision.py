@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from componentbase import linux
-from deploy.bare import boot, isolation, layout, provision
+from deploy.bare import aptkey, boot, isolation, layout, provision
 from deploy.bare.layout import KEYS, OWN, PACKAGES, UNITS
 from tests.support.privatemachine import PrivateMachine
 
@@ -43,6 +43,15 @@ def reboot(name: str) -> None:
         linux.unmount(folder, linux.MNT_DETACH)
     linux.mount("tmpfs", "/etc", "tmpfs")
     provision.install(name)
+
+
+def test_a_host_of_an_earlier_release_trusts_the_stored_apt_key(host: PrivateMachine) -> None:
+    aptkey.ensure(KEYS)
+    provision.install("server")
+    (keyring := Path("/etc/apt/keyrings/kubernetes.gpg")).parent.mkdir(parents=True, exist_ok=True)
+    keyring.write_bytes(derived := bytes.fromhex("990033046553f10016"))
+    reboot("server")
+    assert keyring.read_bytes() == derived + aptkey.public(KEYS, armored=False)
 
 
 def mode(path: str | Path) -> int:
