@@ -34,6 +34,8 @@ def host(machine: PrivateMachine) -> PrivateMachine:
     Path("/etc/alternatives").symlink_to("vim")
     for name in ("ca.pem", "ssh.pub", "ssh-key.pem"):
         machine.write(KEYS / name, name)
+    machine.write(KEYS / layout.TRUSTED, "ca.pem")
+    machine.write(KEYS / layout.PROXY_DROP_IN, "")
     return machine
 
 
