@@ -137,9 +137,9 @@ def respond(query: Query, result: Result) -> Message:
 def message_of(query: Query, response: Response, of_target: bytes = b"") -> Message:
     """Make the message of a response, with the answers for its target. Raises BadQuery."""
     message = _reply(query, response.rcode, authoritative=response.authoritative)
-    message.answer += response.answers
-    message.authority += response.authority
-    message.additional += response.additional
+    message.answer = list(response.answers)
+    message.authority = list(response.authority)
+    message.additional = list(response.additional)
     if of_target:
         rest = _message(of_target)
         message.flags |= rest.flags & TC
@@ -267,8 +267,8 @@ def _owner(query: Query, name: str) -> dns.name.Name:
 def _data(record: Record) -> dns.rdata.Rdata:
     kind = dns.rdatatype.from_text(record.type)
     fields = [record.data] if isinstance(record.data, str) else record.data
-    data: dns.rdata.Rdata = dns.rdata.get_rdata_class(IN, kind)(IN, kind, *fields)
-    return data
+    data_class: type[dns.rdata.Rdata] = dns.rdata.get_rdata_class(IN, kind)  # type: ignore[no-untyped-call]
+    return data_class(IN, kind, *fields)
 
 
 def rcode_of(data: bytes) -> str:

@@ -13,10 +13,11 @@ from typing import Any
 import dns.exception
 import dns.name
 import dns.rdata
+import dns.rdatatype
 import dns.rrset
 import dns.ttl
 from dns.rdataclass import IN
-from dns.rdatatype import TXT
+from dns.rdtypes.ANY.TXT import TXT
 from dns.rrset import RRset
 from dns.tokenizer import Token, Tokenizer
 
@@ -126,8 +127,7 @@ class _Reader(Tokenizer):
             for each in strings
             for start in range(0, len(each) or 1, _LONGEST_STRING)
         ]
-        data: dns.rdata.Rdata = dns.rdata.get_rdata_class(IN, TXT)(IN, TXT, pieces)
-        return data
+        return TXT(IN, dns.rdatatype.TXT, pieces)
 
 
 def _seconds(word: str) -> int:
