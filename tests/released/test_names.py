@@ -60,7 +60,7 @@ def lost(release: Version, pattern: str, *arguments: str) -> set[str]:
 def upgrade_steps() -> str:
     """The sections "Upgrade" of all versions after 0.9.0."""
     later = TODAY.page("CHANGELOG.md").partition("\n## 0.9.0 ")[0]
-    return "".join(re.findall(r"(?ms)^### Upgrade$(.*?)^##", later))
+    return "".join(re.findall(r"(?ms)^### Upgrade$(.*?)^###? ", later))
 
 
 def has_step(*names: str) -> bool:
