@@ -139,7 +139,9 @@ def dns_problem(namespace: str | Path, server: str, name: str) -> str | None:
             sock.connect((server, 53))
             sock.send(query)
             identity, flags, _, answers, *_ = _DNS_HEADER.unpack_from(sock.recv(1500))
-        except (OSError, struct.error) as error:
+        except struct.error:
+            return f"{name} at {server}: the response is too short for a DNS message"
+        except OSError as error:
             return f"{name} at {server}: {str(error) or type(error).__name__}"
     if identity.to_bytes(2) != query[:2] or flags & 0x0F or not answers:
         return f"{name} at {server}: code {flags & 0x0F}, {answers} answers"

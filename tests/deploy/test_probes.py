@@ -25,7 +25,7 @@ HERE = "/proc/self/ns/net"
             lambda query: query[:2] + struct.pack(">HHHHH", 0x8403, 1, 0, 0, 0) + query[12:],
             "code 3, 0 answers",
         ),
-        (lambda query: b"\0", "x.y at 127.0.0.1: Error unpacking"),
+        (lambda query: b"\0", "x.y at 127.0.0.1: the response is too short for a DNS message"),
     ],
     ids=["address", "no such name", "garbage"],
 )
