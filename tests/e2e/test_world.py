@@ -31,7 +31,7 @@ from tests.support.world import DNS, LINK_LOCAL, MACHINE, World, world
 
 pytestmark = [pytest.mark.world, pytest.mark.needs("slirp4netns", "tun")]
 PAGES = [
-    Path(__file__).parents[2] / f"docs/{name}.md" for name in ("applications", "images", "addons", "workers")
+    Path(__file__).parents[2] / f"docs/{name}.md" for name in ("applications", "addons", "workers", "images")
 ]
 BLOCKS = dict(pages.RUN.findall("".join(page.read_text() for page in PAGES)))
 TIMEOUT = 600
