@@ -57,7 +57,7 @@ def restore_on_machines(run: Up, file: Path) -> list[str]:
         write_files(
             folders.changes_folder(state), {name: (data, PRIVATE) for name, data in content.addons.items()}
         )
-        made.gone.extend(images.bring_back(content, topology, state.images))
+        made.gone.extend(images.bring_back(content, topology, state.images, made.renamed))
         recovery.expect_after_restore(state, objects.below(made.stored, STORED_PODS))
         made.gone.extend(
             f"{title_of(each)}: machines share no volumes, so its pods cannot start"
