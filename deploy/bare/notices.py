@@ -14,6 +14,7 @@ from pathlib import Path
 from componentbase import tasks
 from deploy.bare import downloads, installed
 from deploy.gateway import preloaded
+from deploy.images import digests
 from deploy.plan.state import State
 from deploy.topology import API_PORT
 from kubeclient.events import EventRecorder
@@ -32,7 +33,7 @@ def _settings(state: State, programs: Path) -> tuple[Kubeconfig, dict[str, str]]
     if (admin := installed.admin(state)) is None:
         return None
     server = f"https://{installed.topology(state).by_role('controller')[0].address}:{API_PORT}"
-    return replace(admin, server=server, server_name=installed.SERVER_NAME), preloaded.versions_of(state)
+    return replace(admin, server=server, server_name=installed.SERVER_NAME), digests.versions_of(state)
 
 
 def _connect(admin: Kubeconfig) -> RestClient:

@@ -60,7 +60,7 @@ class Names:
 
 async def _build(repository: str) -> Path:
     try:
-        return await asyncio.to_thread(images.build, repository, prepare.SUBSTITUTES)
+        return await asyncio.to_thread(images.build, repository, images.BUILT_ON_HOST)
     except (ImageError, OSError) as error:
         raise prepare.NotPrepared(str(error)) from error
 

@@ -16,7 +16,6 @@ from deploy.images.errors import ImageError
 from deploy.system import debs
 
 SPARE = Path("/var/lib/debs")  # fallback for a user without a home directory
-SUBSTITUTES = Path("/var/lib/standins")
 PACKAGE = "docker-registry"
 
 
@@ -50,7 +49,7 @@ def main(argv: Sequence[str]) -> int:
     """Prepare an image or the registry program and print its path. On failure, print the cause to stderr."""
     try:
         if argv[0] == "image":
-            print(substitutes.build(argv[1], SUBSTITUTES))
+            print(substitutes.build(argv[1], substitutes.BUILT_ON_HOST))
         else:
             print(debs.unpacked(PACKAGE, spare=SPARE) / "usr/bin" / PACKAGE)
     except (debs.DebError, ImageError, OSError) as error:

@@ -21,6 +21,7 @@ from deploy.images.oci import Entry, Image
 from deploy.system import debs, unfinished
 from ociimage import files, layout, ownimages, substitutes
 
+BUILT_ON_HOST = Path("/var/lib/standins")  # where a host keeps the archives that it has built for pulls
 NGINX = Path(__file__).parent / "nginx"
 PROXY_REFERENCE = f"{ownimages.REGISTRY}/{ownimages.PROXY}"
 AUTHORITIES = Path("/etc/ssl/certs/ca-certificates.crt")

@@ -14,7 +14,7 @@ from componentbase.tracing.objects import last_write
 from deploy.access.api import Unreachable
 from deploy.access.host import HOST_ERRORS
 from deploy.addons import leftout
-from deploy.gateway import preloaded
+from deploy.images import digests
 from deploy.inventory import unshared
 from deploy.systemd import OUR_NAMES
 from hardway.cli import output, status
@@ -76,7 +76,7 @@ def diagnose(
             is_offline=not context.topology.network.is_open,
             api_server_log=lambda: _api_server_log(context),
             folder_to_share=partial(unshared.folder_to_share, context.topology, context.state),
-            substitute_versions=preloaded.versions_of(context.state),
+            substitute_versions=digests.versions_of(context.state),
         )
         obj, is_short = reader.find(words, namespace)
         logs: dict[str, list[str]] = {}

@@ -20,8 +20,9 @@ from deploy.access.etcdmember import NO_LEADER, Member, MemberStatus
 from deploy.addons import leftout
 from deploy.bringup import diagnostics, doctor, pressure, selection
 from deploy.bringup.finding import Finding, Topic, not_checked
-from deploy.gateway import preloaded, urls
+from deploy.gateway import urls
 from deploy.hostkinds import Chooser, access_to
+from deploy.images import digests
 from deploy.plan.state import State
 from deploy.system.hostenvironment import ADMIN
 from deploy.systemd import OUR_NAMES
@@ -278,7 +279,7 @@ class Inspector:
         nodes, pods = found.seen.objects.nodes, found.seen.objects.pods
         has_network = self.topology.network.has_pod_network
         report.nodes = [NodeStatus.from_node(node, has_pod_network=has_network) for node in nodes]
-        report.pods, report.substitute_versions = pods, preloaded.versions_of(self.state)
+        report.pods, report.substitute_versions = pods, digests.versions_of(self.state)
         report.unused_images = images.unused(self.topology, self.state)
         report.problems += [_node_problem(node) for node in report.nodes if not node.works]
         report.problems += outdated.of_pods(map(dict, pods), self.state)

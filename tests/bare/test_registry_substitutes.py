@@ -16,8 +16,8 @@ from apimachinery.objects import Object
 from componentbase import tasks
 from componentbase.tasks import Background
 from deploy.bare import downloads, images, installed, layout, notices, realimages, registry, relays
-from deploy.gateway import preloaded, pulls, substitutes
-from deploy.images import nodes, oci, stock
+from deploy.gateway import pulls, substitutes
+from deploy.images import digests, nodes, oci, stock
 from deploy.plan.state import State
 from deploy.system import external
 from kubeclient.resources import EVENTS, NAMESPACES, PODS, SERVICEACCOUNTS
@@ -95,7 +95,7 @@ def test_a_substitute_never_replaces_the_real_image_that_a_host_has(
 def test_pods_of_the_users_kubelet_get_an_event(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     state = State("bare", tmp_path / "state")
     images.build("pause", state.host(layout.REGISTRY.name) / "var-lib/standins")
-    digest = next(iter(preloaded.versions_of(state)))
+    digest = next(iter(digests.versions_of(state)))
     status = {"name": "c", "image": "a", "imageID": digest, "ready": True, "restartCount": 0}
 
     async def events(admin: Path) -> list[Object]:

@@ -11,7 +11,7 @@ import yaml
 
 from apimachinery.objects import Object
 from deploy.gateway import hosting, notices, preloaded
-from deploy.images import standard
+from deploy.images import digests, standard
 from kubeclient.events import EventRecorder
 from kubeclient.resources import CONFIGMAPS, EVENTS, NAMESPACES, PODS, SERVICEACCOUNTS
 from kubeclient.rest import RestClient
@@ -104,7 +104,7 @@ def test_pods_of_another_kubelet_learn_that_they_run_a_substitute(admin: Path, t
     standard.build_basic(tmp_path)
     pause_id, pause_digest = (
         each
-        for each, version in preloaded.versions_in([standard.basic(tmp_path).path]).items()
+        for each, version in digests.versions_in([standard.basic(tmp_path).path]).items()
         if version == "3.9"
     )
     pods = {
