@@ -2,19 +2,17 @@
 
 An uncommitted move has not changed any folder, and the next command rolls it back. A committed move has all
 its copies on disk, and the next command finishes it.
-
-Format 1 had no commit step: the folder moved first, and then the object.
 """
 
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass
 
 from apimachinery import atomicfile, strictpath
 from apimachinery.objects import Object
+from deploy import migration
 from deploy.inventory import volumes
 from deploy.plan.folder import HANDOVER
 from deploy.plan.state import State
@@ -82,19 +80,10 @@ def read(state: State) -> list[Move]:
     """Return the volume moves that are in progress. Raises ValueError or OSError."""
     if not exists(state):
         return []
-    journal = json.loads((state.root / HANDOVER).read_bytes())
-    if journal["format"] == 1:
-        return [_from_format_1(state, move) for move in journal["moves"]]
+    journal = migration.handover(state.root, json.loads((state.root / HANDOVER).read_bytes()))
     if journal["format"] != FORMAT:
         raise ValueError(f"{state.root / HANDOVER} was written by a later version of Hardway")
     return [Move(**move) for move in journal["moves"]]
-
-
-def _from_format_1(state: State, old: Object) -> Move:
-    names = old["volume"], old["source"], old["target"]
-    if os.path.lexists(state.host(old["target"]) / old["folder"]):
-        return replace(Move.of(*names), is_committed=True)
-    return Move.of(*names, old["folder"], old["folder"])
 
 
 def end(state: State) -> None:

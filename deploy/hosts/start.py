@@ -19,7 +19,7 @@ from typing import NoReturn
 
 from apimachinery import strictpath
 from componentbase import installed, linux
-from deploy import ExpectedError, systemd
+from deploy import ExpectedError, migration, systemd
 from deploy.access.control import Control, HostDown
 from deploy.hosts import (
     allowlist,
@@ -34,7 +34,6 @@ from deploy.hosts import (
     sysctls,
     sysfs,
 )
-from deploy.hosts.edits import refuse_way_out
 from deploy.hosts.staticpods import MANIFESTS
 from deploy.hosts.supervisor import Supervisor, say
 from deploy.hosts.tree import Bind, Builder, Tree
@@ -115,7 +114,7 @@ def prepare(state: State, plan: HostPlan) -> None:
         # May be readable by others if restored from a backup or created by the first release.
         store.chmod(0o700)
     _drop_damaged_cni_results(base)
-    _move_docker_folder(base)
+    migration.stopped_host(base)
     files.prepare(base, plan.files, plan.units if plan.has_services else ())
     (base / (MANIFESTS if plan.runs_pods else ETC).lstrip("/")).mkdir(parents=True, exist_ok=True)
 
@@ -123,18 +122,6 @@ def prepare(state: State, plan: HostPlan) -> None:
 def is_new(state: State, host: Host) -> bool:
     """Return True if `prepare` has never run for this host."""
     return not strictpath.exists(state.host(host.name) / "etc-work")
-
-
-def _move_docker_folder(base: Path) -> None:
-    """Move the host's ~/.docker to its other files. Releases up to 0.9 stored that folder separately."""
-    for upper in list(base.glob("copies/**/upper")):
-        path = upper.parent.relative_to(base / "copies")
-        target = base / "root" / path
-        if not Path("/", path).is_relative_to(CNI_BIN) and upper.with_name("work").is_dir():
-            with contextlib.suppress(OSError):  # it stays where it is if the host has other files there
-                refuse_way_out(base, target)
-                target.parent.mkdir(parents=True, exist_ok=True)
-                upper.rename(target)
 
 
 def _drop_damaged_cni_results(base: Path) -> None:

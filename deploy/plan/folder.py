@@ -1,7 +1,7 @@
 """Tracks the ownership of state folders, so that a cluster never takes over or deletes a user's files.
 
-A cluster only uses a folder that is new, empty, or marked as its own by the file MARK. Folders from
-releases that wrote no marker are recognized by their content, and get a marker on their next use.
+A cluster only uses a folder that is new, empty, or marked as its own by the file MARK. A state folder
+without a marker is recognized by its content (`deploy/migration.py`), and gets one when it is claimed.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import json
 import os
 import shutil
 import stat
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, replace
 from fnmatch import fnmatch
@@ -21,6 +21,7 @@ from pathlib import Path
 
 from apimachinery import atomicfile, strictpath
 from componentbase import mountinfo
+from deploy import migration
 
 MARK = "hardway-state.json"
 FORMAT = 1
@@ -53,26 +54,6 @@ OWN = frozenset(
         "topology.yaml",
     }
 )
-KEY_NAMES = (
-    *("ca", "etcd-ca", "front-proxy-ca", "service-account", "etcd-client", "front-proxy-client"),
-    *("apiserver", "apiserver-etcd-client", "apiserver-kubelet-client", "admin", "admin-inside"),
-    *("controller-manager", "cloud-controller-manager", "scheduler", "kube-proxy"),
-    *("addon-manager", "metrics-server"),
-)
-# The files that releases without a marker created. Those releases accepted any folder, so a user's files may
-# be mixed in.
-RELEASED: Mapping[str, tuple[str, ...]] = {
-    "addons": (),
-    "chaos": (),
-    "environment": (),
-    "images": ("basic.tar*", "clusterdns-*.tar*", "daemons-*.tar*", "loaded-*.tar*"),
-    "pki": (
-        *(f"{user}{ending}" for user in KEY_NAMES for ending in (".pem", "-key.pem", ".kubeconfig")),
-        "encryption-config.yaml",
-        "commands.kubeconfig",  # any command of the current version adds it
-    ),
-    "smoke": ("unbound.kubeconfig",),
-}
 KEPT_TOPOLOGY = b"# Written by `hardway`"
 LOST_AND_FOUND = "lost+found"  # present on an otherwise empty file system
 REMOVERS = 16  # threads that delete the folders of a cluster
@@ -103,49 +84,10 @@ def _names(path: Path) -> list[str]:
         return []
 
 
-def _is_host(path: Path) -> bool:
-    return (path / "etc-work").is_dir() or (path / "var-lib/etcd/member").is_dir()
-
-
-def _has_keys(root: Path) -> bool:
-    names = ("etcd-ca-key.pem", "front-proxy-ca-key.pem", "admin-inside.kubeconfig", "encryption-config.yaml")
-    return all((root / "pki" / name).exists() for name in names)
-
-
-def _is_doubtful(path: Path) -> bool:
-    """Return True if an entry in an unmarked state folder may belong to the user rather than to Hardway."""
-    if path.is_symlink():
-        return True
-    if path.name == "hardway-applied.yaml":
-        return False
-    if path.parent.name == "hosts":
-        return not _is_host(path)
-    if path.parent.name == "pki" and path.is_dir():
-        return not any((path / name).exists() for name in ("kubelet.kubeconfig", "etcd-peer.pem"))
-    if path.name in ("lock", "rootless.lock"):
-        return not path.is_file() or path.stat().st_size > 0
-    if path.name in ("topology.yaml", "topology.new", RECOVERED):
-        return not path.is_file() or not path.read_bytes().startswith(KEPT_TOPOLOGY)
-    return not any(fnmatch(path.name, pattern) for pattern in RELEASED.get(path.parent.name, ()))
-
-
-def _doubtful(root: Path) -> Iterator[str]:
-    """Yield the paths that have a name in OWN, or are inside such a folder, but may belong to the user."""
-    for path in (root / name for name in _names(root) if name in OWN):
-        if path.name in (*RELEASED, "hosts") and path.is_dir() and not path.is_symlink():
-            yield from (f"{path.name}/{name}" for name in _names(path) if _is_doubtful(path / name))
-        elif _is_doubtful(path):
-            yield path.name
-
-
-def _released(root: Path) -> Mark | None:
-    """Infer the marker for an unmarked folder that an older release used. Returns None for other folders."""
-    doubtful, others = tuple(_doubtful(root)), set(_names(root)) - OWN
-    if not _has_keys(root) and not any(map(_is_host, root.glob("hosts/*"))):
-        # For example, only `load` has been run. Keys with these names could belong to anyone.
-        return None if doubtful or others or "pki" in _names(root) else Mark()
-    mixed = others or any(name.startswith(("hosts", "images")) for name in doubtful)
-    return Mark(foreign=doubtful if mixed else (), machines=(root / "environment").is_dir())
+def _unmarked(root: Path) -> Mark | None:
+    """Return the marker for a state folder that has none, or None if it is not a state folder."""
+    foreign = migration.foreign_paths(root, _names(root), OWN)
+    return None if foreign is None else Mark(foreign=foreign, machines=migration.has_machines(root))
 
 
 def _marked(root: Path) -> Mark | None:
@@ -173,7 +115,7 @@ def examine(root: Path) -> Mark:
     names = [name for name in _names(root) if not name.startswith(f".{MARK}.")]
     if not names:
         return Mark(mode=stat.S_IMODE(root.stat().st_mode))
-    if mark := _released(root):
+    if mark := _unmarked(root):
         return mark
     shown = ", ".join(names[:3]) + (", ..." if names[3:] else "")
     raise NotOurs(
@@ -185,7 +127,7 @@ def examine(root: Path) -> Mark:
 def is_state(root: Path) -> bool:
     """Return True if a cluster has used this folder as its state folder."""
     try:
-        return strictpath.exists(root / MARK) or (bool(_names(root)) and _released(root) is not None)
+        return strictpath.exists(root / MARK) or (bool(_names(root)) and _unmarked(root) is not None)
     except OSError:
         return False
 
@@ -251,9 +193,13 @@ def _remove_folders(paths: list[Path]) -> None:
             list(pool.map(partial(shutil.rmtree, ignore_errors=True), level))
 
 
+def _is_kept_topology(path: Path) -> bool:
+    return not path.is_symlink() and path.is_file() and path.read_bytes().startswith(KEPT_TOPOLOGY)
+
+
 def _removable(root: Path, mark: Mark) -> Iterator[Path]:
     for name in _names(root):
-        if name == "topology.yaml" and _is_doubtful(root / name):
+        if name == "topology.yaml" and not _is_kept_topology(root / name):
             continue  # the user put it there so that commands find it
         is_leftover = fnmatch(name, f".{MARK}.*") or atomicfile.target_of(name) in OWN
         if is_leftover or (name in OWN and name not in mark.foreign):

@@ -15,10 +15,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from apimachinery import yamldoc
 from apimachinery.userfiles.nodes import Invalid, Node, content_of, document, reading
 from apimachinery.userfiles.shapes import members
 from componentbase import gates
+from deploy import migration
 from deploy.topology import origin
 from deploy.topology.fields import (
     BOTH_ROLES,
@@ -51,7 +51,6 @@ OUTSIDE_VARIABLE = "HARDWAY_OUTSIDE"
 REGISTRY_PORT, REGISTRY_PORTS = 5000, range(12000, 15000)
 TOPOLOGIES = Path(__file__).parent.parent / "topologies"
 DEFAULT = TOPOLOGIES / "lab.yaml"
-LEGACY_HEADER = b"# Written by `hardway`; "  # later files name their format here
 
 
 Fields = Mapping[str, Any]
@@ -446,17 +445,14 @@ def _read(source: Path | Node, base: Path) -> tuple[Topology, Node]:
 
 
 def opened(path: Path) -> tuple[Topology, Node]:
-    """Read a topology file, and return the topology and its YAML document. Raises TopologyError or OSError.
-
-    A copy saved by an older release may contain blank values and duplicate keys, which that release allowed.
-    """
+    """Return the topology in a file, and its YAML document. Raises TopologyError or OSError."""
     base = origin.read(path).file.parent if path.name == origin.APPLIED else path.parent
     try:
         return _read(path, base)
     except TopologyError:
-        if path.is_file() and (content := content_of(path)).startswith(LEGACY_HEADER):
-            with contextlib.suppress(ValueError):
-                return _read(Node.of(yamldoc.load(content)), base)
+        with contextlib.suppress(ValueError):
+            if path.is_file() and (converted := migration.kept_topology(content_of(path))):
+                return _read(Node.of(converted), base)
         raise
 
 

@@ -68,7 +68,7 @@ def test_each_format_lists_what_it_lacks(tmp_path: Path, about: About, lacks: li
 def test_a_conversion_that_is_killed_at_any_step_can_be_repeated(tmp_path: Path, first: int) -> None:
     file = backup(tmp_path, About(1, "lab", {}))
     before, kills = file.read_bytes(), 0
-    for number, fault in enumerate(filefaults.in_turn(filefaults.Round(first))):
+    for number, fault in enumerate(filefaults.in_turn(filefaults.Round(first, is_deep=True))):
         state = State("lab", tmp_path / str(number))
         with fault.in_force(BackupError, OSError), restore.unpacked(file, state):
             pass
