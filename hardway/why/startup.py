@@ -56,8 +56,9 @@ START_ERRORS = (
           "Set `runAsUser` to a number other than 0. If the program needs root, remove `runAsNonRoot`.",
           "securityContext"),
     Known("(?s)mount.*not a directory", MOUNT,
-          "A directory is mounted on a file, or a file on a directory. To mount one key of a ConfigMap or "
-          "Secret as a file, set `subPath` to exactly that key.", "volumeMounts"),
+          "A directory is mounted on a file, or a file on a directory. A `subPath` that does not exist in "
+          "its volume becomes a directory. To mount a file, set `subPath` to an existing file or key.",
+          "volumeMounts"),
     Known("(?s)mount.*read-only file system", MOUNT,
           "Its mount point is inside a read-only volume, such as a ConfigMap or Secret volume. Mount "
           "it elsewhere, or combine the two in a `projected` volume.", "volumeMounts"),

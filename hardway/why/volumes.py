@@ -150,6 +150,15 @@ def _consumer(cluster: ClusterState, obj: Object) -> Chain:
     return [step, *cluster.worst(users(cluster, obj))]
 
 
+def _no_class(claim: Object) -> str:
+    if o.spec(claim).get("storageClassName") is None:
+        return "Set `storageClassName` in the claim, mark a class as the default, or create a volume."
+    return (
+        'Its `storageClassName: ""` rules out the default class, and cannot be changed. Recreate the claim '
+        "without that field or with a class, or create a volume without a class."
+    )
+
+
 def _static(cluster: ClusterState, obj: Object, name: str, storage_class: Object | None) -> Chain:
     """Diagnose a claim that has no dynamic provisioner, and therefore needs an existing PersistentVolume."""
     volumes = [
@@ -172,8 +181,7 @@ def _static(cluster: ClusterState, obj: Object, name: str, storage_class: Object
         advice = f"Create the class, or recreate the claim with one that exists: {classes}."
         return [Step(obj, f"Its StorageClass {name} does not exist", by.BINDER, words, advice)]
     if not name and not same_class:
-        advice = "Set `storageClassName` in the claim, mark a class as the default, or create a volume."
-        return [Step(obj, "It has no StorageClass, and no volume fits it", by.BINDER, words, advice)]
+        return [Step(obj, "It has no StorageClass, and no volume fits it", by.BINDER, words, _no_class(obj))]
     advice = (
         "Create a volume that fits, or recreate the claim with another request. A volume serves one claim."
     )

@@ -109,6 +109,9 @@ CASES = [
     crash("IPv6 address", "bind() to [::1]:80 failed (Cannot assign requested address)", "IPv6 address"),
     crash("error in a mounted file", "[emerg] unknown directive in /a/app.yaml:1", "comes from ConfigMap web",
           SETTINGS, **mounted("/a", MAP)),
+    Case("claim without a class", [made(r.PERSISTENTVOLUMECLAIMS, spec={})], "no Storage", "as the default"),
+    Case("claim that refuses a class", [made(r.PERSISTENTVOLUMECLAIMS, spec={"storageClassName": ""})],
+         "no Storage", "Recreate the claim", never="mark a class"),
     # Ready pods
     doubtful("another user", [app(READY, 'pods is forbidden: User "me" cannot list resource "pods"')],
              "does not let the user me list pods"),
