@@ -32,7 +32,8 @@ STALE = 1800  # seconds; our controller repeats a warning within this time for a
 WARNINGS = {
     "AccessControlFailed": (
         "Its access control cannot be enforced, so it is not served",
-        "Correct the annotation, or the object that it refers to. Removing it allows access for everyone.",
+        "docs/ingress-reference.md lists the annotations that Hardway cannot enforce. For any other, correct "
+        "the annotation or the object that it refers to. Removing it allows access for everyone.",
     ),
     "UnsupportedValue": ("Part of it is not served", ""),
     "Overridden": (

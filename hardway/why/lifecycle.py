@@ -55,6 +55,12 @@ AWAITED = re.compile(
 )
 
 
+def cannot_start(container: Container) -> bool:
+    """Return True if an error, such as a failed pull, has kept the container from ever running."""
+    reason = o.dig(container.status, "state", "waiting", "reason")
+    return bool(reason) and reason not in BEGINNING and not o.dig(container.status, "lastState", "terminated")
+
+
 def broken(cluster: ClusterState, container: Container) -> Chain:
     """Return the cause if the container cannot start or has exited unexpectedly."""
     state, last = container.status.get("state") or {}, o.dig(container.status, "lastState", "terminated")

@@ -57,8 +57,10 @@ def _active(cluster: ClusterState, obj: Object) -> Chain:
         return placement.unplaced(cluster, obj)
     if o.status(obj).get("phase") != "Failed" and (lost := _node_down(cluster, obj)):
         return lost
+    # A container that has never started may break the others, such as one whose probe it serves.
+    ordered = sorted(containers.in_pod(obj), key=lifecycle.cannot_start, reverse=True)
     for rule in (lifecycle.broken, lifecycle.unready):
-        for each in containers.in_pod(obj):
+        for each in ordered:
             if chain := rule(cluster, each):
                 return chain
     if o.condition_status(obj, "Ready") == "True":

@@ -215,3 +215,11 @@ def test_why_and_status_show_a_substitute_that_the_real_kubelet_runs() -> None:
     assert any("busybox 1.35.0" in each and "imagePullPolicy is Always" in each for each in notes)
     report = Report("a", True, pods=[cast(Pod, running)], substitute_versions=versions)
     assert "busybox 1.35.0" in report.text()
+
+
+@pytest.mark.parametrize("reason", ["ImagePullBackOff", "CreateContainerConfigError"])
+def test_a_container_that_cannot_start_comes_before_one_that_crashes(reason: str) -> None:
+    second = {"name": "d", "restartCount": 0, "state": {"waiting": {"reason": reason}}}
+    status = {"containerStatuses": [*crashed()["containerStatuses"], second]}
+    both = pod(status, containers=[{"name": name, "image": "i"} for name in "cd"])
+    check(Case(reason, [both], " d cannot", never="exited with"))
