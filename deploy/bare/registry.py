@@ -26,6 +26,7 @@ from componentbase.http import server
 from deploy.bare import apt, downloads, images, layout, notices, realimages, relays
 from deploy.gateway import prepare, pulls, resolver, substitutes
 from deploy.images.errors import ImageError
+from deploy.images.substitutes import BUILT_ON_HOST
 from deploy.plan.state import IMAGES, State
 from deploy.plan.units import OUTSIDE_FD_VARIABLE
 
@@ -60,7 +61,7 @@ class Names:
 
 async def _build(repository: str) -> Path:
     try:
-        return await asyncio.to_thread(images.build, repository, images.BUILT_ON_HOST)
+        return await asyncio.to_thread(images.build, repository, BUILT_ON_HOST)
     except (ImageError, OSError) as error:
         raise prepare.NotPrepared(str(error)) from error
 

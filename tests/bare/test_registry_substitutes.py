@@ -122,3 +122,8 @@ def test_pods_of_the_users_kubelet_get_an_event(monkeypatch: pytest.MonkeyPatch,
         (tmp_path / downloads.CHOSEN).write_text(json.dumps([downloads.PLACES["kubelet"]]))
         (event,) = asyncio.run(events(running.admin))
     assert event["reason"] == "SubstituteImage" and "Hardway's build of pause 3.9" in event["message"]
+
+
+def test_the_registry_builds_its_images_where_why_looks_for_them(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(images, "build", lambda repository, folder: folder / repository)
+    assert asyncio.run(registry._build("pause")) == Path("/var/lib/standins/pause")
