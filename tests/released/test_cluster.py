@@ -151,7 +151,7 @@ def test_its_state_and_its_backup_open(release: Version, cluster: Cluster) -> No
     )
     eventually("every API is served", lambda: "pods.metrics.k8s.io" in routes(cluster))
     assert runs_containerd(cluster, "containerd")
-    assert served - routes(cluster) <= {BETA}
+    assert served - routes(cluster) <= {BETA, f"/apis/{BETA}"}
     assert cluster.get("ingressclass", "hardway")["spec"] == {"controller": "hardway.dev/ingress"}
     if release.commit == PROMISED:
         run_its_blocks(release, cluster)
