@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shutil
 import subprocess
 import sys
 import sysconfig
@@ -35,6 +36,15 @@ def _point_to_busybox(tree: Path, busybox: Path) -> None:
         source.write_text(source.read_text().replace('"/bin/busybox"', repr(str(busybox))))
 
 
+def _lend_programs(folder: Path) -> None:
+    """Link today's unpacked programs into a release's environment, because 0.9.0 uses only its own."""
+    ours = Path(sys.executable).parent
+    if (record := ours / installed.RECORD).exists():
+        shutil.copy(record, folder)
+        for name in record.read_text().split():
+            (folder / name).symlink_to(ours / name)
+
+
 def pytest_itemcollected(item: pytest.Item) -> None:
     """The tests of one release run in one worker, so that it is built only once."""
     if hasattr(item, "callspec") and "release" in item.callspec.params:
@@ -51,6 +61,7 @@ def release(request: pytest.FixtureRequest) -> Iterator[Version]:
             _point_to_busybox(tree, busybox)
         python = str(tree / ".venv/bin/python")
         run([sys.executable, "-m", "venv", "--without-pip", str(tree / ".venv")])
+        _lend_programs(tree / ".venv/bin")
         (packages,) = tree.glob(".venv/lib/python*/site-packages")
         (packages / "release.pth").write_text(f"{name}\n{sysconfig.get_path('purelib')}\n")
         if lacking := _lacking((tree / "requirements.lock").read_text()):

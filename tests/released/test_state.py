@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 import json
-import os
-import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from componentbase import installed
 from deploy import topology
 from deploy.bringup import clusters, journal
 from deploy.bringup.journal import Move
@@ -88,12 +85,7 @@ def test_a_host_keeps_its_docker_login(release: Version, short_path: Path, home:
     cluster, login = Cluster(file, short_path / "state"), home / ".docker/config.json"
     login.parent.mkdir()
     where = ["--topology", str(file), "--state", str(cluster.state)]
-    # This release ignores the programs in the folder of another installation.
-    programs = Path(sys.executable).parent
-    for name in (programs / installed.RECORD).read_text().split():
-        (home / name).symlink_to(programs / name)
-    variables = [f"HOME={home}", f"PATH={home}:{os.environ['PATH']}"]
-    then = ["env", *variables, *release.python("-m", "hardway", *where)]
+    then = ["env", f"HOME={home}", *release.python("-m", "hardway", *where)]
     try:
         run([*then, "up"], timeout=400)
         run([*then, "exec", "worker-0", "--", "sh", "-c", f"echo saved > {login}"])
