@@ -18,7 +18,7 @@ from deploy.hosts import start as hosts
 from deploy.hosts import storage
 from deploy.inventory import objects, volumes, workloads
 from deploy.plan.state import State
-from deploy.system import cgroups, polling
+from deploy.system import cgroups
 
 POLL = 0.25
 ROUNDS = 3  # pods that still come back after this many rounds are stopped with their host
@@ -166,10 +166,12 @@ def _serves(pod: Object, owner: str) -> bool:
 
 def wait(is_done: Callable[[], bool], timeout: float) -> bool:
     """Poll `is_done` until it returns True or `timeout` seconds have passed. Returns its last result."""
-    for _ in polling.attempts(timeout, POLL):
+    deadline = time.monotonic() + timeout
+    while time.monotonic() < deadline:
         with contextlib.suppress(Unreachable):  # one slow response must not abort a drain halfway
             if is_done():
                 return True
+        time.sleep(POLL)
     return is_done()
 
 

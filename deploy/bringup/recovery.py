@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,7 +17,6 @@ from deploy.inventory import workloads
 from deploy.inventory.workloads import Workload
 from deploy.plan.folder import RESTORED
 from deploy.plan.state import State
-from deploy.system import polling
 
 FORMAT = 1
 POLL = 1.0
@@ -61,14 +61,15 @@ class Expected:
 
     def wait(self, api: Api, timeout: float) -> None:
         """Wait until every workload that can recover has its ready pods, for at most `timeout` seconds."""
-        steady = 0
-        for _ in polling.attempts(timeout, POLL) if self.counts else ():
+        deadline, steady = time.monotonic() + timeout, 0
+        while self.counts and time.monotonic() < deadline:
             try:
                 steady = steady + 1 if all(each.is_final for each in self.shortfalls(api)) else 0
             except (Unreachable, APIError):  # the caller's own check reports a persistent error
                 steady = 0
             if steady == STEADY_POLLS:
                 return
+            time.sleep(POLL)
 
 
 def _desired(api: Api, workload: Workload, otherwise: int) -> int:
