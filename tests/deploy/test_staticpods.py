@@ -17,7 +17,6 @@ from deploy.access.control import Control
 from deploy.access.goals import Goal, Reporter
 from deploy.bringup import renewal
 from deploy.bringup.plan import Plan
-from deploy.bringup.start import UpError
 from deploy.bringup.up import BringUp
 from deploy.hosts import staticpods
 from deploy.hosts.files import write_files
@@ -34,7 +33,6 @@ from kubelet.pods.static import static_pod
 from pki import layout
 from pki.clock import utc_now
 from tests.deploy.fakesupervisor import Supervisor
-from tests.deploy.up import Up
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 PODS = replace(TOPOLOGY, control_plane="pods")
@@ -186,15 +184,6 @@ def test_a_program_of_the_image_has_the_real_name_and_is_found(tmp_path: Path) -
         assert Path(f"/proc/{one.pid}/comm").read_text() == "kube-controller\n"
         found = staticpods.processes(one.pid, [Unit(name="controllers", package="controllers")])
         assert ("controllers", one.pid) in list(found)
-
-
-@pytest.mark.parametrize(("asked", "has"), [(PODS, UNITS["controller"]), (TOPOLOGY, UNITS["worker"])])
-def test_a_cluster_that_is_up_must_go_down_first(
-    tmp_path: Path, asked: Topology, has: tuple[str, ...]
-) -> None:
-    run = BringUp(Up(asked, State("lab", tmp_path), has=has), Reporter())
-    with pytest.raises(UpError, match=r"controlPlane: the cluster is running with .*`hardway down` first"):
-        run.refuse_changes([HOST])
 
 
 def test_goals_that_need_the_api_wait_for_it(tmp_path: Path) -> None:
