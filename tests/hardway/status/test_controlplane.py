@@ -188,7 +188,7 @@ def test_a_scheduler_that_renews_no_lease(
     if started_by == "kubelet":
         del host.statuses["scheduler"]
         world.topology = replace(world.topology, control_plane="pods")
-        spec = {"containers": [{"command": ["kube-scheduler"], "args": flags}]}
+        spec = {"containers": [{"name": "main", "command": ["kube-scheduler"], "args": flags}]}
         status = cluster.container(state={"running": {"startedAt": cluster.ago(seconds)}})
         name, meta = f"kube-scheduler-{C0}", {"namespace": "kube-system"}
         world.api.objects.append(cluster.made(PODS, name, meta=meta, spec=spec, status=status))
