@@ -61,11 +61,13 @@ def release(request: pytest.FixtureRequest) -> Iterator[Version]:
             _point_to_busybox(tree, busybox)
         python = str(tree / ".venv/bin/python")
         run([sys.executable, "-m", "venv", "--without-pip", str(tree / ".venv")])
-        _lend_programs(tree / ".venv/bin")
+        made = Version(tree, python, request.param)
+        if "is_another_installation" in made.page("componentbase/installed.py"):
+            _lend_programs(tree / ".venv/bin")
         (packages,) = tree.glob(".venv/lib/python*/site-packages")
         (packages / "release.pth").write_text(f"{name}\n{sysconfig.get_path('purelib')}\n")
         if lacking := _lacking((tree / "requirements.lock").read_text()):
             install = ["install", "--quiet", "--no-deps", *lacking]
             run([sys.executable, "-m", "pip", "--python", python, *install], timeout=600)
         run([python, str(tree / "hatch_build.py")], timeout=300)
-        yield Version(tree, python, request.param)
+        yield made

@@ -130,7 +130,9 @@ def test_its_state_and_its_backup_open(release: Version, cluster: Cluster) -> No
     then, backup = release.hardway(*where(cluster)), cluster.state.parent / "backup.tar"
     manual = release.etcd_page() + release.page("docs/backup.md")
     has_backups = "hardway backup" in manual
-    programs_then = debs.unpacked("containerd") / "usr/bin"  # the releases used the distribution's containerd
+    programs_then = Path(release.interpreter).parent
+    if not (programs_then / "containerd").exists():  # earlier releases used the distribution's containerd
+        programs_then = debs.unpacked("containerd") / "usr/bin"
     run(["env", f"PATH={programs_then}:{os.environ['PATH']}", *then, "up"], timeout=400)
     assert runs_containerd(cluster, programs_then / "containerd")
     cluster.kubectl("apply", "-f", "-", stdin=KEPT)
