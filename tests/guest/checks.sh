@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs in the guest, as its user: `checks.sh [PART...]`. Each part is a function below.
+# Runs in the guest, as its user: `checks.sh PART...`. Each part is a function below.
 hardway=.venv/bin/hardway
 small="$hardway --name small"
 PATH=$PWD/.venv/bin:$PATH  # as `up` tells its user: set-up puts kubectl there
@@ -138,7 +138,7 @@ root_tests() {
     # Some tests start pytest again, so the environment itself must find it.
     echo /opt/pytest > "$(echo .venv/lib/python3*/site-packages)/pytest.pth"
     # The tests take long, so their progress is shown. With CI, a denied privilege is a failure.
-    sudo env CI=true PATH="$PWD/.venv/bin:/usr/sbin:/usr/bin" python -m pytest -q --part quick --part medium $files
+    sudo env CI=true PATH="$PWD/.venv/bin:/usr/sbin:/usr/bin" python -m pytest --part quick --part medium $files
     check "the tests that need root" test $? = 0
 }
 
@@ -156,7 +156,6 @@ arm64() {
 . "$(dirname "$0")/nodes.sh"
 . "$(dirname "$0")/cgroups.sh"
 
-[ $# != 0 ] || set -- packages rootless readme cgroups bare_pod bare nodes container net_cls
-for part; do "$part"; done
-echo "$passed passed, $failed failed"
+for part in "${@:?name at least one part}"; do "$part"; done
+echo "$*: $passed passed, $failed failed"
 [ $failed = 0 ]

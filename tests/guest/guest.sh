@@ -5,9 +5,9 @@
 #   guest.sh build DIR         makes the disk. The user has this checkout in ~/hardway, after the downloads of
 #                              `sudo make up`. The system itself is made once for each DIR.
 #   guest.sh run DIR COMMAND   boots, runs COMMAND in ~/hardway in a login session, and exits with its code
-#                              (125: the guest gave none). The disk stays as it was.
+#                              (125: the guest gave none). The disk stays as it was, so several guests can run.
 #
-# DIR/share is /mnt in the guest, and DIR/console.log has the boot. LIMIT is the longest run in seconds.
+# Each run has a folder in DIR/runs, with its output and console.log. LIMIT is the longest run in seconds.
 # The guest's clock counts instructions, so timeouts hold however slow this machine is.
 #
 # With GUEST_ARCH=arm64, both commands are for a second guest, in DIR/arm64. It needs qemu-system-arm. Emulation is
@@ -67,7 +67,7 @@ system_arm64() {
 disk() {
     local tree=$dir/tree lent=(/etc/{resolv.conf,hosts,ssl/certs/ca-certificates.crt}) file
     local content=$tree prepare=prepare.sh
-    rm -rf --one-file-system "$dir"/{changes,work} "$home/disk"
+    rm -rf --one-file-system "$dir"/{changes,work} "$home"/{disk,runs}
     mkdir -p "$dir"/{changes,work,tree}
     mount -t overlay overlay -o "lowerdir=$dir/root,upperdir=$dir/changes,workdir=$dir/work" "$tree"
     mkdir "$tree/home/user/hardway"
@@ -89,19 +89,22 @@ disk() {
 }
 
 run() {
-    install -d -m 777 "$home/share"
-    echo "$1" | install -m 644 /dev/stdin "$home/share/script"
-    for file in output code; do install -m 666 /dev/null "$home/share/$file"; done
+    local share
+    mkdir -p "$home/runs"
+    share=$(mktemp -d "$home/runs/XXXXXX")
+    chmod 777 "$share"
+    echo "$1" | install -m 644 /dev/stdin "$share/script"
+    for file in output code; do install -m 666 /dev/null "$share/$file"; done
     timeout "${LIMIT:-5400}" "${qemu[@]}" -nic none -smp 1 -m 4096 -accel tcg \
-        -icount shift=0,sleep=on -rtc clock=vm -display none -no-reboot -serial "file:$home/console.log" \
+        -icount shift=0,sleep=on -rtc clock=vm -display none -no-reboot -serial "file:$share/console.log" \
         -kernel "$home"/root/boot/vmlinuz-* -initrd "$home"/root/boot/initrd.img-* \
         -append "root=/dev/vda rw console=$console quiet panic=-1 mitigations=off" -device virtio-rng-pci \
         -drive "file=$home/disk,format=raw,if=virtio,cache=unsafe,snapshot=on" \
-        -virtfs "local,path=$home/share,mount_tag=share,security_model=mapped-xattr" &
+        -virtfs "local,path=$share,mount_tag=share,security_model=mapped-xattr" &
     guest=$!
     trap 'kill $guest 2> /dev/null || true' EXIT
-    tail -n +1 -f --pid=$guest "$home/share/output"
-    code=$(cat "$home/share/code")
+    tail -n +1 -f --pid=$guest "$share/output"
+    code=$(cat "$share/code")
     exit "${code:-125}"
 }
 
