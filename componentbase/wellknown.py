@@ -16,6 +16,7 @@ NODE_PORTS = "30000-32767"
 
 CLUSTER_DOMAIN = "cluster.local"
 KUBELET_ROOT = "/var/lib/kubelet"
+CNI_BIN = "/opt/cni/bin"
 CONTAINERD_SOCKET = "/run/containerd/containerd.sock"
 EMBEDDED_ROOT = "/var/lib/embedded"
 IMAGE_ARCHIVES = "/run/hardway/images"  # on the hosts of a local cluster

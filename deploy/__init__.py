@@ -10,6 +10,8 @@ UMASK = 0o022
 If they inherited a umask of 077 from the caller, only root could read their files in a container. Keys and
 the folders that contain keys have their modes set explicitly.
 """
+TOPOLOGY_HEADER = b"# Written by `hardway`"
+"""The beginning of every topology file that a command has saved."""
 
 
 class ExpectedError(Exception):

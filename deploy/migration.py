@@ -4,6 +4,8 @@
 | --- | --- | --- | --- |
 | a folder without a marker | 0.1.0 | `foreign_paths` | when a command claims the folder |
 | `topology.yaml`, format 1 | 0.1.0 | `kept_topology` | when a command changes the topology |
+| no record of the applied topology | up to 0.4 | `recovered_topology` | at the next `up` |
+| add-ons without server-side apply | 0.1.0 | `addon_fields` | at the next `up` |
 | `handover.json`, format 1 | 0.7 | `handover` | never, because it is deleted when its moves are complete |
 | a host's `~/.docker` in `copies/` | up to 0.9 | `stopped_host` | when that host starts |
 
@@ -17,14 +19,17 @@ from __future__ import annotations
 import contextlib
 import copy
 import os
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from fnmatch import fnmatch
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from apimachinery import strictpath, yamldoc
 from apimachinery.objects import Object
+from componentbase import wellknown
+from deploy import TOPOLOGY_HEADER
+from pki import exported, kubeconfig, layout
 
-HEADER = b"# Written by `hardway`"  # of every topology file that a command has saved
 KEY_NAMES = (
     *("ca", "etcd-ca", "front-proxy-ca", "service-account", "etcd-client", "front-proxy-client"),
     *("apiserver", "apiserver-etcd-client", "apiserver-kubelet-client", "admin", "admin-inside"),
@@ -45,6 +50,9 @@ RELEASED: Mapping[str, tuple[str, ...]] = {
     ),
     "smoke": ("unbound.kubeconfig",),
 }
+# The certificate that identifies a host's role. A controller with static pods has both.
+ROLES = {"etcd-peer.pem": "controller", "kubelet.pem": "worker"}
+FIRST_MANAGER = "hardway"  # the field manager of add-ons that were created without server-side apply
 
 
 # -- a folder without a marker -----------------------------------------------------------------------------
@@ -99,8 +107,69 @@ def _is_doubtful(path: Path) -> bool:
     if path.name in ("lock", "rootless.lock"):
         return not path.is_file() or path.stat().st_size > 0
     if path.name in ("topology.yaml", "topology.new", "hardway-recovered.yaml"):
-        return not path.is_file() or not path.read_bytes().startswith(HEADER)
+        return not path.is_file() or not path.read_bytes().startswith(TOPOLOGY_HEADER)
     return not any(fnmatch(path.name, pattern) for pattern in RELEASED.get(path.parent.name, ()))
+
+
+# -- a folder without an applied topology -------------------------------------------------------------------
+
+
+def recovered_topology(pki: Path, name: str, hosts: Sequence[str], running_at: str | None) -> Object:
+    """Reconstruct a local cluster's hosts and API address from its certificates and kubeconfigs.
+
+    `running_at` is the API address if the cluster is up. Raises LookupError, OSError or PKIError.
+    """
+    admin = kubeconfig.load(pki / layout.INSIDE_KUBECONFIG)
+    entries, others = [], []
+    for host in hosts:
+        if certificate := next((file for file in ROLES if (pki / host / file).exists()), None):
+            address = _certified_address(pki / host / certificate)
+            entries.append({"name": host, "role": ROLES[certificate], "address": address})
+        else:
+            others.append(host)
+    # The balancer has no certificate, but the daemons' kubeconfigs contain its address.
+    entries.append({"name": others[0], "role": "balancer", "address": urlsplit(admin.server).hostname or ""})
+    document = {"name": name, "outside": running_at or _exported_address(pki, name, admin), "hosts": entries}
+    if any(file.with_name("kubelet.pem").exists() for file in pki.glob("*/etcd-peer.pem")):
+        document["controlPlane"] = "pods"
+    return document
+
+
+def _exported_address(pki: Path, name: str, admin: kubeconfig.Kubeconfig) -> str:
+    ours, _ = exported.cluster_and_user(admin)
+    found = exported.entries(exported.read(pki / layout.EXPORTED_KUBECONFIG), "cluster")[name]
+    if found[exported.AUTHORITY] != ours[exported.AUTHORITY]:
+        raise LookupError("the kubeconfig entry belongs to another cluster")
+    return urlsplit(str(found["server"])).netloc
+
+
+def _certified_address(file: Path) -> str:
+    """Return the first IP address in a certificate. Raises LookupError, OSError or PKIError."""
+    # Imported here because it is slow to load, and most commands do not need it.
+    from cryptography import x509
+
+    from pki.ca import load_certificate
+
+    for extension in load_certificate(file).extensions:
+        if isinstance(extension.value, x509.SubjectAlternativeName):
+            return str(extension.value.get_values_for_type(x509.IPAddress)[0])
+    raise LookupError(f"{file} contains no IP address")
+
+
+# -- add-ons ------------------------------------------------------------------------------------------------
+
+
+def addon_fields(entries: Sequence[Object], manager: str) -> list[Object]:
+    """Return `managedFields` that transfer the fields of FIRST_MANAGER to `manager`, or [] if it has none.
+
+    The next server-side apply then removes the fields that the manifest no longer has.
+    """
+    old, new = (FIRST_MANAGER, "Update"), (manager, "Apply")
+    own = {(each["manager"], each["operation"]): each for each in entries if not each.get("subresource")}
+    if old not in own:
+        return []
+    others = [each for each in entries if each not in (own[old], own.get(new))]
+    return [*others, {**own[old], "manager": manager, "operation": "Apply"}]
 
 
 # -- files -------------------------------------------------------------------------------------------------
@@ -111,7 +180,7 @@ def kept_topology(content: bytes) -> object:
 
     That format allowed blank values and duplicate keys. The file stays as it is, because the user edits it.
     """
-    return yamldoc.load(content) if content.startswith(HEADER + b"; ") else None
+    return yamldoc.load(content) if content.startswith(TOPOLOGY_HEADER + b"; ") else None
 
 
 def handover(root: Path, journal: Object) -> Object:
@@ -142,7 +211,7 @@ def stopped_host(base: Path) -> None:
     for upper in list(base.glob("copies/**/upper")):
         path = upper.parent.relative_to(base / "copies")
         target = base / "root" / path
-        is_overlay = upper.with_name("work").is_dir() and not path.is_relative_to("opt/cni/bin")
+        is_overlay = upper.with_name("work").is_dir() and not ("/" / path).is_relative_to(wellknown.CNI_BIN)
         # The host may have created a link that leads out of its folder.
         if is_overlay and Path(os.path.realpath(target.parent)).is_relative_to(os.path.realpath(base)):
             with contextlib.suppress(OSError):  # it stays where it is if the host has other files there

@@ -9,12 +9,13 @@ from __future__ import annotations
 import contextlib
 import re
 import urllib.parse
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from http import HTTPStatus
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from controllers.addons.plan import ENSURE_EXISTS, FIELD_MANAGER, MODE_LABEL
+from deploy import migration
 from deploy.access.api import MERGE, Api, APIError, Unreachable, collection_path, ignoring, unless_gone
 from deploy.addons import HINT_FOR_HELM
 
@@ -22,8 +23,6 @@ NOT_FOUND, CONFLICT = 404, 409
 AS_MANAGER = f"fieldManager={FIELD_MANAGER}"
 APPLY = "application/apply-patch+yaml"
 CLUSTER_DOMAIN = "hardway.dev/cluster-domain"  # an annotation: the domain that a Corefile was written for
-# The field manager of objects that were created without server-side apply.
-LEGACY_MANAGER = ("hardway", "Update")
 
 
 def settle(api: Api, objects: Iterable[Object]) -> None:
@@ -75,7 +74,7 @@ def _is_ours(found: Object, manifest: Object) -> bool:
     Labels are not enough, because the add-on manager also labels a user's StorageClass.
     """
     managers = {each["manager"] for each in found["metadata"].get("managedFields") or ()}
-    has_our_fields = not managers.isdisjoint((FIELD_MANAGER, LEGACY_MANAGER[0]))
+    has_our_fields = not managers.isdisjoint((FIELD_MANAGER, migration.FIRST_MANAGER))
     return has_our_fields and found.get("provisioner") == manifest.get("provisioner")
 
 
@@ -120,7 +119,7 @@ def _contains(found: object, wanted: object) -> bool:
 
 def _apply_and_take_over(api: Api, path: str, obj: Object) -> None:
     found = _apply(api, path, obj)
-    if entries := taken_over(found["metadata"].get("managedFields") or ()):
+    if entries := migration.addon_fields(found["metadata"].get("managedFields") or (), FIELD_MANAGER):
         version = found["metadata"]["resourceVersion"]
         api.request(
             "PATCH", path, {"metadata": {"managedFields": entries, "resourceVersion": version}}, MERGE
@@ -139,7 +138,7 @@ def _create(api: Api, path: str, obj: Object) -> None:
 
 
 def _add_hint(api: Api, path: str, obj: Object) -> None:
-    """Add the Helm hint annotation to an object that an earlier version created without it."""
+    """Add the Helm hint annotation to an object of ours that lacks it."""
     if hint := o.annotations_of(obj).get(HINT_FOR_HELM):
         found = api.get(path)
         if _is_ours(found, obj) and HINT_FOR_HELM not in o.annotations_of(found):
@@ -166,25 +165,3 @@ def _follow_domain(api: Api, path: str, obj: Object) -> None:
 def _apply(api: Api, path: str, obj: Object) -> Object:
     found: Object = api.request("PATCH", f"{path}?{AS_MANAGER}&force=true", obj, APPLY)
     return found
-
-
-def taken_over(entries: Sequence[Object]) -> list[Object]:
-    """Return `managedFields` that transfer an earlier version's fields to the add-on manager.
-
-    The next server-side apply then removes the fields that the manifest no longer has. Returns an empty list
-    if there is nothing to transfer.
-    """
-    former = next((entry for entry in entries if _manager_and_operation(entry) == LEGACY_MANAGER), None)
-    if former is None:
-        return []
-    others = [
-        entry
-        for entry in entries
-        if _manager_and_operation(entry) not in (LEGACY_MANAGER, (FIELD_MANAGER, "Apply"))
-    ]
-    return [*others, {**former, "manager": FIELD_MANAGER, "operation": "Apply"}]
-
-
-def _manager_and_operation(entry: Object) -> tuple[str, str]:
-    """Return the manager and operation of a `managedFields` entry, or empty strings for a subresource."""
-    return (entry["manager"], entry["operation"]) if not entry.get("subresource") else ("", "")

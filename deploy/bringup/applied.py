@@ -3,36 +3,31 @@
 `up` copies the file into the state folder after validating it. The other commands read that copy, so editing
 the file has no effect until the next `up`.
 
-Earlier releases kept no copy. For their clusters, `recover` reconstructs the name, the hosts and the API
-address from the state folder. That is enough to inspect a cluster and to stop it.
+If there is no copy, `recover` reconstructs enough of the topology to inspect the cluster and to stop it.
 """
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from urllib.parse import urlsplit
 
 import yaml
 
 from apimachinery import atomicfile
 from apimachinery.userfiles.nodes import content_of
 from apimachinery.userfiles.text import decoded
-from deploy import topology
+from deploy import TOPOLOGY_HEADER, migration, topology
 from deploy.bringup import clusters
 from deploy.hosts import started
 from deploy.plan import folder, sizes
 from deploy.plan.state import State
 from deploy.topology import origin
 from deploy.topology.origin import APPLIED, Origin
-from pki import exported, kubeconfig, layout
+from pki import kubeconfig, layout
 from pki.errors import PKIError
 
-RECOVERED_HEAD = folder.KEPT_TOPOLOGY + b" from the cluster's certificates. Other fields are not known.\n"
-# The certificate that identifies a host's role. A controller with static pods has both.
-ROLES = {"etcd-peer.pem": "controller", "kubelet.pem": "worker"}
+RECOVERED_HEAD = TOPOLOGY_HEADER + b" from the cluster's certificates. Other fields are not known.\n"
 
 
 @dataclass(frozen=True)
@@ -111,18 +106,15 @@ def name_of(root: Path) -> str:
     return certified_name(root) or root.name
 
 
-# -- clusters of earlier releases --------------------------------------------------------------------------
-
-
 def recover(root: Path) -> sizes.Document | None:
     """Reconstruct a local cluster's topology from its state folder. Returns None if too much is missing."""
     name = certified_name(root)
     try:
         if name is None or not folder.is_state(root) or folder.examine(root).machines:
             return None
-        document = {"name": name, "outside": _api_address(State(name, root)), "hosts": list(_hosts(root))}
-        if any(file.with_name("kubelet.pem").exists() for file in root.glob("pki/*/etcd-peer.pem")):
-            document["controlPlane"] = "pods"
+        hosts = sorted(path.name for path in root.glob("hosts/*") if path.name != topology.ROUTER)
+        running_at = started.api_address(State(name, root).run)
+        document = migration.recovered_topology(root / "pki", name, hosts, running_at)
         topology.parse(document)
     except (OSError, ValueError, LookupError, PKIError):
         return None
@@ -134,41 +126,3 @@ def write_recovered(root: Path, document: sizes.Document) -> Path:
     content = RECOVERED_HEAD + yaml.safe_dump(document, sort_keys=False).encode()
     atomicfile.write_for_owner(root / folder.RECOVERED, content, atomicfile.PUBLIC)
     return root / folder.RECOVERED
-
-
-def _api_address(state: State) -> str:
-    """Return the API address from the running hosts, or else from the exported kubeconfig's entry."""
-    if address := started.api_address(state.run):
-        return address
-    ours, _ = exported.cluster_and_user(kubeconfig.load(state.root / "pki" / layout.INSIDE_KUBECONFIG))
-    found = exported.entries(exported.read(state.exported_kubeconfig), "cluster")[state.name]
-    if found[exported.AUTHORITY] != ours[exported.AUTHORITY]:
-        raise LookupError("the kubeconfig entry belongs to another cluster")
-    return urlsplit(str(found["server"])).netloc
-
-
-def _certified_address(file: Path) -> str:
-    """Return the first IP address in a certificate. Raises LookupError, OSError or PKIError."""
-    # Imported here because it is slow to load, and most commands do not need it.
-    from cryptography import x509
-
-    from pki.ca import load_certificate
-
-    for extension in load_certificate(file).extensions:
-        if isinstance(extension.value, x509.SubjectAlternativeName):
-            return str(extension.value.get_values_for_type(x509.IPAddress)[0])
-    raise LookupError(f"{file} contains no IP address")
-
-
-def _hosts(root: Path) -> Iterator[dict[str, str]]:
-    others = []
-    for name in sorted(path.name for path in root.glob("hosts/*") if path.name != topology.ROUTER):
-        certificate = next((file for file in ROLES if (root / "pki" / name / file).exists()), None)
-        if certificate is None:
-            others.append(name)
-            continue
-        address = _certified_address(root / "pki" / name / certificate)
-        yield {"name": name, "role": ROLES[certificate], "address": address}
-    # The balancer has no certificate, but the daemons' kubeconfigs contain its address.
-    server = kubeconfig.load(root / "pki" / layout.INSIDE_KUBECONFIG).server
-    yield {"name": others[0], "role": "balancer", "address": urlsplit(server).hostname or ""}

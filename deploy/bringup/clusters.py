@@ -16,7 +16,7 @@ import yaml
 
 from apimachinery import atomicfile, strictpath
 from apimachinery.userfiles.nodes import Node
-from deploy import topology
+from deploy import TOPOLOGY_HEADER, topology
 from deploy.plan import folder, sizes
 from deploy.system import kernel
 from deploy.topology import TopologyError, reading
@@ -24,7 +24,7 @@ from deploy.topology.origin import APPLIED
 
 DEFAULT = reading.DEFAULT
 KEPT = "topology.yaml"
-HEAD = folder.KEPT_TOPOLOGY + b" in format 2. `hardway up` applies your changes.\n"
+HEAD = TOPOLOGY_HEADER + b" in format 2. `hardway up` applies your changes.\n"
 TEXT_FIELDS = ("flags", "labels", "kubernetesVersion")
 
 

@@ -36,7 +36,7 @@ from ociimage import ownimages
 DEFAULT_ROUTES = {4: "0.0.0.0/0", 6: "::/0"}
 CNI_CONF = "/etc/cni/net.d/10-bridge.conflist"
 CNI_LEASES = "/run/cni/networks"
-CNI_BIN = "/opt/cni/bin"  # the plugins on a simulated node, where DaemonSets add theirs
+CNI_BIN = wellknown.CNI_BIN  # the plugins on a simulated node, where DaemonSets add theirs
 HOST_ENV = "/etc/hardway/host.env"
 # Only root can read the files below these folders, whether or not they hold secrets.
 CLOSED = (f"{ETC}/", "/etc/cni/")

@@ -21,7 +21,7 @@ from pathlib import Path
 
 from apimachinery import atomicfile, strictpath
 from componentbase import mountinfo
-from deploy import migration
+from deploy import TOPOLOGY_HEADER, migration
 
 MARK = "hardway-state.json"
 FORMAT = 1
@@ -54,7 +54,6 @@ OWN = frozenset(
         "topology.yaml",
     }
 )
-KEPT_TOPOLOGY = b"# Written by `hardway`"
 LOST_AND_FOUND = "lost+found"  # present on an otherwise empty file system
 REMOVERS = 16  # threads that delete the folders of a cluster
 
@@ -194,7 +193,7 @@ def _remove_folders(paths: list[Path]) -> None:
 
 
 def _is_kept_topology(path: Path) -> bool:
-    return not path.is_symlink() and path.is_file() and path.read_bytes().startswith(KEPT_TOPOLOGY)
+    return not path.is_symlink() and path.is_file() and path.read_bytes().startswith(TOPOLOGY_HEADER)
 
 
 def _removable(root: Path, mark: Mark) -> Iterator[Path]:

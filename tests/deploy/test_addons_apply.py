@@ -10,7 +10,7 @@ import pytest
 
 from apimachinery.objects import Object
 from controllers.addons.plan import ENSURE_EXISTS, FIELD_MANAGER, MODE_LABEL
-from deploy import addons
+from deploy import addons, migration
 from deploy.access.api import Api, APIError, collection_path
 from deploy.addons import apply
 from deploy.addons.table import ADDONS
@@ -41,7 +41,7 @@ KUBECTL = entry("kubectl", "Update", "a")
     ],
 )
 def test_the_fields_of_an_earlier_version_change_hands(found: list[Object], taken: list[Object]) -> None:
-    assert apply.taken_over(found) == taken
+    assert migration.addon_fields(found, FIELD_MANAGER) == taken
 
 
 @pytest.fixture(scope="module")

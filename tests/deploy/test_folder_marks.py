@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from componentbase import linux
+from deploy import TOPOLOGY_HEADER
 from deploy.plan import folder
-from deploy.plan.folder import KEPT_TOPOLOGY, MARK, NotOurs
+from deploy.plan.folder import MARK, NotOurs
 
 KEYS = ("etcd-ca-key.pem", "front-proxy-ca-key.pem", "admin-inside.kubeconfig", "encryption-config.yaml")
 HOST = "hosts/worker-0/etc-work/"
@@ -48,7 +49,7 @@ def make(root: Path, *entries: str) -> Path:
         ("lock", ""),
         ("lock=mine", "lock"),
         ("lock/", "lock"),
-        (f"topology.new={KEPT_TOPOLOGY.decode()}", ""),
+        (f"topology.new={TOPOLOGY_HEADER.decode()}", ""),
         ("topology.new=name: mine", "topology.new"),
         ("topology.new/", "topology.new"),
         ("kept/mine", "kept"),

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from componentbase import mountinfo
+from deploy import TOPOLOGY_HEADER
 from deploy.plan import folder
 from deploy.plan.state import Busy, State
 
@@ -155,5 +156,5 @@ def test_a_topology_that_the_user_has_written_stays(tmp_path: Path, marked: bool
     if marked:
         folder.claim(root)
     assert folder.empty(fill(root, ["topology.yaml"])) == ["topology.yaml"]
-    (root / "topology.yaml").write_bytes(folder.KEPT_TOPOLOGY)
+    (root / "topology.yaml").write_bytes(TOPOLOGY_HEADER)
     assert folder.empty(root) == []
