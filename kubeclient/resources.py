@@ -190,5 +190,6 @@ APISERVICES: GVR[api.APIService] = _of(
     "apiregistration.k8s.io", "apiservices", "APIService", namespaced=False
 )
 
-BUILT_IN_GROUPS = frozenset(each.group for each in list(globals().values()) if isinstance(each, GVR))
+BUILT_IN = tuple(each for each in list(globals().values()) if isinstance(each, GVR))
+BUILT_IN_GROUPS = frozenset(each.group for each in BUILT_IN)
 """The groups of the resources above. The API server itself serves them, and no extension server."""

@@ -10,20 +10,22 @@ import socket
 import ssl
 import time
 import urllib.parse
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from deploy import ExpectedError
 from kubeclient import blocking
+from kubeclient.resources import BUILT_IN, GVR
 from kubeclient.tls import tls_context
 from pki.kubeconfig import load
 
 TIMEOUT = 5.0
 MERGE = "application/merge-patch+json"
+T = TypeVar("T")
 
 
 class Unreachable(ExpectedError):
@@ -50,36 +52,22 @@ def ignoring(*codes: HTTPStatus) -> Iterator[None]:
 
 unless_gone = partial(ignoring, HTTPStatus.NOT_FOUND)
 
-ADMISSION = "/apis/admissionregistration.k8s.io/v1"
-# The API paths of the kinds that add-ons use: kind -> (path prefix, plural, namespaced).
-KINDS: Mapping[str, tuple[str, str, bool]] = {
-    "Namespace": ("/api/v1", "namespaces", False),
-    "ServiceAccount": ("/api/v1", "serviceaccounts", True),
-    "Service": ("/api/v1", "services", True),
-    "ConfigMap": ("/api/v1", "configmaps", True),
-    "PodTemplate": ("/api/v1", "podtemplates", True),
-    "IngressClass": ("/apis/networking.k8s.io/v1", "ingressclasses", False),
-    "EndpointSlice": ("/apis/discovery.k8s.io/v1", "endpointslices", True),
-    "APIService": ("/apis/apiregistration.k8s.io/v1", "apiservices", False),
-    "Deployment": ("/apis/apps/v1", "deployments", True),
-    "DaemonSet": ("/apis/apps/v1", "daemonsets", True),
-    "ClusterRole": ("/apis/rbac.authorization.k8s.io/v1", "clusterroles", False),
-    "ClusterRoleBinding": ("/apis/rbac.authorization.k8s.io/v1", "clusterrolebindings", False),
-    "Role": ("/apis/rbac.authorization.k8s.io/v1", "roles", True),
-    "RoleBinding": ("/apis/rbac.authorization.k8s.io/v1", "rolebindings", True),
-    "RuntimeClass": ("/apis/node.k8s.io/v1", "runtimeclasses", False),
-    "StorageClass": ("/apis/storage.k8s.io/v1", "storageclasses", False),
-    "ValidatingAdmissionPolicy": (ADMISSION, "validatingadmissionpolicies", False),
-    "ValidatingAdmissionPolicyBinding": (ADMISSION, "validatingadmissionpolicybindings", False),
-}
+
+ADMISSION = "admissionregistration.k8s.io"
+# The resources that add-ons can use.
+RESOURCES = (
+    *BUILT_IN,
+    GVR(ADMISSION, "v1", "validatingadmissionpolicies", False, "ValidatingAdmissionPolicy"),
+    GVR(ADMISSION, "v1", "validatingadmissionpolicybindings", False, "ValidatingAdmissionPolicyBinding"),
+)
 
 
 def collection_path(kind: str, namespace: str | None) -> str:
     """Return the API path of a kind's collection. Raises ValueError if add-ons may not use the kind."""
-    if kind not in KINDS:
-        raise ValueError(f"add-ons cannot use the kind {kind!r}; supported kinds: {', '.join(KINDS)}")
-    prefix, plural, namespaced = KINDS[kind]
-    return f"{prefix}/namespaces/{namespace or 'default'}/{plural}" if namespaced else f"{prefix}/{plural}"
+    for resource in RESOURCES:
+        if resource.kind == kind:
+            return resource.path(namespace or "default")
+    raise ValueError(f"add-ons cannot use the kind {kind!r}; add it to RESOURCES in deploy/access/api.py")
 
 
 @dataclass
@@ -151,3 +139,12 @@ class Api:
         if self._connection is not None:
             self._connection.close()
             self._connection = None
+
+
+def try_to(work: Callable[[Api], T], kubeconfig: Path) -> T | None:
+    """Call `work` with a new connection. Returns None if the API or the kubeconfig cannot be used."""
+    try:
+        with contextlib.closing(Api.from_kubeconfig(kubeconfig)) as api:
+            return work(api)
+    except (Unreachable, APIError, OSError):
+        return None

@@ -46,14 +46,6 @@ class Reply:
         return "" if self.code == http.HTTPStatus.OK else f"{self.code} {self.failed_checks}"
 
 
-class _Dialled(http.client.HTTPConnection):
-    """An HTTP connection over an open socket."""
-
-    def __init__(self, address: str, sock: socket.socket) -> None:
-        super().__init__(address)
-        self.sock = sock
-
-
 def get(
     sock: socket.socket,
     address: str,
@@ -67,7 +59,8 @@ def get(
     """
     if context is not None:
         sock = context.wrap_socket(sock, server_hostname=address)
-    connection = _Dialled(address, sock)
+    connection = http.client.HTTPConnection(address)
+    connection.sock = sock
     try:
         connection.request("GET" if body is None else "POST", path, body)
         response = connection.getresponse()

@@ -15,14 +15,13 @@ from pathlib import Path
 from typing import IO
 
 from apimachinery.objects import format_micro_time
-from deploy.access.api import MERGE, Api, APIError, Unreachable
+from deploy.access.api import MERGE, try_to
 from deploy.access.control import Control, HostDown, Refused
 from deploy.access.host import ClusterHost
 from deploy.backup import pauser, programs
 from deploy.backup.pauser import Survey
 from deploy.backup.programs import Failed
 from deploy.plan.state import State
-from pki.errors import PKIError
 
 RECORD = "/run/hardway-paused"
 # A host ends its pause after this many seconds without progress. A silent node becomes NotReady after 50 s.
@@ -226,9 +225,6 @@ class _Lease:
 
     def renew(self) -> None:
         change = {"spec": {"renewTime": format_micro_time(time.time())}}
-        with (
-            contextlib.suppress(Unreachable, APIError, PKIError, OSError),  # the next renewal may succeed
-            contextlib.closing(Api.from_kubeconfig(self._kubeconfig)) as api,
-        ):
-            api.request("PATCH", f"{LEASES}/{self._node}", change, MERGE)
+        # If this fails, the next renewal may succeed.
+        try_to(lambda api: api.request("PATCH", f"{LEASES}/{self._node}", change, MERGE), self._kubeconfig)
         self.due = time.monotonic() + RENEWAL

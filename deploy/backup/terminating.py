@@ -5,7 +5,6 @@ The container runtime's timer keeps running while a container is paused, and Kub
 
 from __future__ import annotations
 
-import contextlib
 import time
 from collections.abc import Callable, Collection
 from pathlib import Path
@@ -13,10 +12,9 @@ from pathlib import Path
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from apimachinery.podresources import is_sidecar
-from deploy.access.api import Api, APIError, Unreachable
+from deploy.access.api import try_to
 from deploy.backup.archive import BackupError
 from deploy.inventory.volumes import claims_of, format_names
-from pki.errors import PKIError
 
 POLL = 1.0
 KILL_SECONDS = 5.0  # after its grace period, a container is killed within this time unless its node is down
@@ -40,12 +38,8 @@ def is_affected(pod: Object, nodes: Collection[str], now: float) -> bool:
 
 
 def _affected(kubeconfig: Path, nodes: Collection[str]) -> list[Object]:
-    with (
-        contextlib.suppress(Unreachable, APIError, PKIError, OSError),  # a backup needs only etcd
-        contextlib.closing(Api.from_kubeconfig(kubeconfig)) as api,
-    ):
-        return [pod for pod in api.get("/api/v1/pods")["items"] if is_affected(pod, nodes, time.time())]
-    return []
+    pods = try_to(lambda api: api.get("/api/v1/pods")["items"], kubeconfig) or ()  # a backup needs only etcd
+    return [pod for pod in pods if is_affected(pod, nodes, time.time())]
 
 
 def wait(

@@ -12,12 +12,11 @@ from typing import Any
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from apimachinery.protobuf import envelope
-from deploy.access.api import Api, APIError, Unreachable, unless_gone
+from deploy.access.api import Api, try_to, unless_gone
 from deploy.inventory import keys
 from deploy.inventory.volumes import COLLECTIONS
 from deploy.plan.state import State
 from deploy.topology import Topology
-from pki.errors import PKIError
 
 NODES, NAMESPACES = "/registry/minions/", "/registry/namespaces/"
 CLAIMS, STORAGE_CLASSES = "/registry/persistentvolumeclaims/", "/registry/storageclasses/"
@@ -91,10 +90,6 @@ def current(
     topology: Topology, state: State, collections: Mapping[str, str] = COLLECTIONS
 ) -> dict[str, Object]:
     """Return a local cluster's objects from its API if it is running, or else from etcd's files."""
-    if state.router_netns.exists():  # otherwise, another cluster may have the API's address
-        with (
-            contextlib.suppress(Unreachable, APIError, PKIError, OSError),
-            contextlib.closing(Api.from_kubeconfig(state.kubeconfig)) as api,
-        ):
-            return from_api(api, collections)
-    return from_members(topology, state, collections)
+    is_up = state.router_netns.exists()  # otherwise, another cluster may have the API's address
+    found = try_to(lambda api: from_api(api, collections), state.kubeconfig) if is_up else None
+    return from_members(topology, state, collections) if found is None else found

@@ -7,7 +7,7 @@ import shlex
 import subprocess
 from collections.abc import Callable, Sequence
 
-from deploy.access.api import Api, APIError, Unreachable
+from deploy.access.api import try_to
 from deploy.bringup import grace
 from deploy.inventory import objects
 from deploy.machines import facts, plan, up
@@ -15,7 +15,6 @@ from deploy.machines.ssh import MachineError, command_line
 from deploy.plan.state import State
 from deploy.plan.units import CONTAINERD_SOCKET
 from deploy.topology import Host
-from pki.errors import PKIError
 
 PROGRAM = shlex.join([f"{plan.PYTHON}/python", "-m", grace.PROGRAM, CONTAINERD_SOCKET])
 
@@ -35,9 +34,5 @@ def stop_pods(state: State, workers: Sequence[Host], limit: float | None, say: C
                 )
         return None
 
-    try:
-        with contextlib.closing(Api.from_kubeconfig(state.kubeconfig)) as api:
-            stored = objects.from_api(api)
-    except (Unreachable, APIError, PKIError, OSError):
-        return
-    grace.stop_pods(workers, stored, limit, say, start=start)
+    if stored := try_to(objects.from_api, state.kubeconfig):
+        grace.stop_pods(workers, stored, limit, say, start=start)

@@ -41,8 +41,8 @@ def test_every_kind_has_a_path() -> None:
 def test_paths() -> None:
     assert collection_path("Deployment", "kube-system") == "/apis/apps/v1/namespaces/kube-system/deployments"
     assert collection_path("ClusterRole", None) == "/apis/rbac.authorization.k8s.io/v1/clusterroles"
-    with pytest.raises(ValueError, match="add-ons cannot use the kind 'Job'"):
-        collection_path("Job", None)
+    with pytest.raises(ValueError, match="add-ons cannot use the kind 'Widget'"):
+        collection_path("Widget", None)
 
 
 def test_cluster_dns_is_where_the_kubelets_look_for_it() -> None:
