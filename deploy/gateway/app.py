@@ -89,7 +89,7 @@ async def run(values: flags.Values) -> None:
     notices = Notices(partial(online.reaches_any, values.stand_ins_unless, os.environ, names.addresses))
     # A second gateway would find the ports in use, and would delete the first one's reports on exit.
     lock = filelock.locked(Path(values.report).parent) if values.report else contextlib.nullcontext()
-    with lock, ClusterNetwork(values.netns) as cluster:
+    with lock, contextlib.closing(ClusterNetwork(values.netns)) as cluster:
         async with asyncio.TaskGroup() as group:
             if values.registry_port:
                 group.create_task(_local_registry(values, cluster, hosting), name="registry")

@@ -20,18 +20,13 @@ async def serve(cluster: ClusterNetwork, listen: str, clients: IPv4Network, prox
         peer = writer.get_extra_info("peername")[0]
         if IPv4Address(peer) not in clients:
             log.warning("connection refused: only hosts may use the proxy", extra={"client": peer})
-            writer.close()
             return
         try:
             far = await asyncio.open_connection(host, int(port))
         except OSError as error:
             log.warning("proxy %s: %s", proxy, error)
-            writer.close()
             return
         await relay.join((reader, writer), far)
 
-    server = await asyncio.start_server(hand_on, sock=await cluster.listening(listen, int(port)))
-    try:
+    async with relay.serving(await cluster.listening(listen, int(port)), hand_on):
         await asyncio.Event().wait()
-    finally:
-        server.close()

@@ -7,9 +7,11 @@ network, so a resolver on the machine's loopback works too.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 import socket
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Protocol, cast
 
@@ -18,7 +20,7 @@ from clusterdns.forward import MAX_IN_FLIGHT, NoUpstream
 from clusterdns.records import Record, Result, Status
 from componentbase import udp
 from componentbase.tasks import Background
-from deploy.gateway import nameservers
+from deploy.gateway import nameservers, relay
 
 log = logging.getLogger(__name__)
 
@@ -124,30 +126,18 @@ class _Datagrams(asyncio.DatagramProtocol):
 
 async def _converse(resolver: Responder, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     """Respond to the queries of one TCP connection, until it is idle for TCP_IDLE seconds."""
-    try:
-        while True:
-            async with asyncio.timeout(TCP_IDLE):
-                data = await reader.readexactly(int.from_bytes(await reader.readexactly(2), "big"))
-            response = await resolver.respond(data, tcp=True)
-            if response is None:
-                return
-            writer.write(len(response).to_bytes(2, "big") + response)
-            await writer.drain()
-    except (TimeoutError, OSError, asyncio.IncompleteReadError):
-        pass
-    finally:
-        writer.close()
+    while True:
+        async with asyncio.timeout(TCP_IDLE):
+            data = await reader.readexactly(int.from_bytes(await reader.readexactly(2), "big"))
+        response = await resolver.respond(data, tcp=True)
+        if response is None:
+            return
+        writer.write(len(response).to_bytes(2, "big") + response)
+        await writer.drain()
 
 
 async def serve(resolver: Responder, datagrams: socket.socket, streams: socket.socket) -> None:
     """Serve DNS on the UDP and TCP sockets until cancelled."""
-    async with Background("resolver") as background:
-        server = await asyncio.start_server(
-            lambda reader, writer: _converse(resolver, reader, writer), sock=streams
-        )
-        transport = await udp.open_transport(_Datagrams(resolver, background), sock=datagrams)
-        try:
+    async with Background("resolver") as background, relay.serving(streams, partial(_converse, resolver)):
+        with contextlib.closing(await udp.open_transport(_Datagrams(resolver, background), sock=datagrams)):
             await asyncio.Event().wait()
-        finally:
-            transport.close()
-            server.close()

@@ -10,7 +10,6 @@ import asyncio
 import socket
 from concurrent.futures import ThreadPoolExecutor
 from ipaddress import IPv4Address
-from types import TracebackType
 
 from deploy.hosts import network
 from deploy.system import namespaces
@@ -21,7 +20,7 @@ MARK_PRIORITY = 900  # takes precedence over the egress rules
 
 
 class ClusterNetwork:
-    """Creates sockets in the router's network namespace. Use it as a context manager."""
+    """Creates sockets in the router's network namespace."""
 
     def __init__(self, netns: str) -> None:
         self._netns = netns
@@ -30,12 +29,7 @@ class ClusterNetwork:
             1, thread_name_prefix="cluster", initializer=namespaces.enter_network, initargs=(netns,)
         )
 
-    def __enter__(self) -> ClusterNetwork:
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def close(self) -> None:
         self._thread.shutdown(wait=False)
 
     async def make(
