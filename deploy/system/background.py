@@ -10,18 +10,17 @@ from dataclasses import dataclass
 
 from componentbase import linux
 
-LIMIT = 4000  # maximum bytes of a result or error, so that it fits in the pipe's buffer
+LIMIT = 4000  # maximum bytes of an error, so that it fits in the pipe's buffer
 
 
 @dataclass
 class Background:
-    """A function that runs in a child process. `result` holds the text that the function returned."""
+    """A function that runs in a child process."""
 
     name: str
-    action: Callable[[], str | None]
+    action: Callable[[], None]
     pid: int = 0
     error: str | None = None
-    result: str = ""
     _read: int = -1
 
     def start(self) -> Background:
@@ -32,7 +31,7 @@ class Background:
             code = 1
             try:
                 linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL)  # it shares the lock of `up`
-                os.write(write, (self.action() or "").encode()[:LIMIT])
+                self.action()
                 code = 0
             except BaseException as error:
                 os.write(write, f"{type(error).__name__}: {error}".encode()[:LIMIT])
@@ -59,9 +58,7 @@ class Background:
         self.pid = 0
         with os.fdopen(self._read, "rb") as pipe:
             text = pipe.read().decode(errors="replace")
-        if status == 0:
-            self.result = text
-        else:
+        if status != 0:
             self.error = f"{self.name}: {text or 'died'}"
         return self.error
 

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import os
 import socket
-import threading
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from componentbase.linux import (
@@ -41,21 +41,9 @@ def socket_in(
 
     Namespaces are per thread, so a temporary thread enters the namespace, creates the socket and exits.
     """
-    made: list[socket.socket | OSError] = []
-
-    def make() -> None:
-        try:
-            enter_network(path)
-            made.append(socket.socket(family, kind, protocol))
-        except OSError as error:
-            made.append(error)
-
-    thread = threading.Thread(target=make, name="socket")
-    thread.start()
-    thread.join()
-    if isinstance(made[0], OSError):
-        raise made[0]
-    return made[0]
+    with ThreadPoolExecutor(1, "socket") as thread:
+        thread.submit(enter_network, path).result()
+        return thread.submit(socket.socket, family, kind, protocol).result()
 
 
 def dial(namespace: str | Path, address: str, port: int, timeout: float) -> socket.socket:

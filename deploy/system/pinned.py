@@ -51,7 +51,33 @@ class Conda:
         return "conda" if self.file.endswith(".conda") else "tar.bz2"
 
     def unpack(self, scratch: Path, root: Path) -> None:
-        _from_conda(self, scratch, root)
+        if platform.machine() != CONDA_MACHINE:
+            raise FetchError(f"{self.file} is not pinned for {platform.machine()}")
+        archive = scratch / self.file
+        with new_client() as client:
+            download(client, conda_url(self), self.sha256, archive, "HARDWAY_CONDA_CHANNEL")
+        with (
+            self._compressed_tar(archive) as compressed,
+            streams.uncompressed(compressed, self.file) as content,
+            tarfile.open(fileobj=content, mode="r|") as tar,
+        ):
+            tar.extraction_filter = lambda member, _: member  # safe: the file matches its pinned hash
+            for member in tar:
+                # Otherwise root would make the package builder's account the owner of the files.
+                member.uid, member.gid = os.geteuid(), os.getegid()
+                member.mode &= 0o755
+                tar.extract(member, root, numeric_owner=True)
+
+    @contextlib.contextmanager
+    def _compressed_tar(self, archive: Path) -> Iterator[IO[bytes]]:
+        """Open the compressed tar archive that contains a downloaded conda package's files."""
+        if self.format == "tar.bz2":
+            with archive.open("rb") as compressed:
+                yield compressed
+            return
+        # The package is a zip file with two compressed tars: one for its metadata and one for its files.
+        with zipfile.ZipFile(archive) as package, package.open(f"pkg-{archive.stem}.tar.zst") as member:
+            yield member
 
 
 @dataclass(frozen=True)
@@ -131,37 +157,6 @@ def fetch(source: Source) -> Path:
     except (OSError, debs.DebError, BadImage) as error:
         raise FetchError(str(error)) from error
     return folder_of(source) / "root"
-
-
-def _from_conda(source: Conda, scratch: Path, root: Path) -> None:
-    if platform.machine() != CONDA_MACHINE:
-        raise FetchError(f"{source.file} is not pinned for {platform.machine()}")
-    archive = scratch / source.file
-    with new_client() as client:
-        download(client, conda_url(source), source.sha256, archive, "HARDWAY_CONDA_CHANNEL")
-    with (
-        _compressed_tar(source, archive) as compressed,
-        streams.uncompressed(compressed, source.file) as content,
-        tarfile.open(fileobj=content, mode="r|") as tar,
-    ):
-        tar.extraction_filter = lambda member, _: member  # safe: the file matches its pinned hash
-        for member in tar:
-            # Otherwise root would make the package builder's account the owner of the files.
-            member.uid, member.gid = os.geteuid(), os.getegid()
-            member.mode &= 0o755
-            tar.extract(member, root, numeric_owner=True)
-
-
-@contextlib.contextmanager
-def _compressed_tar(source: Conda, archive: Path) -> Iterator[IO[bytes]]:
-    """Open the compressed tar archive that contains a downloaded conda package's files."""
-    if source.format == "tar.bz2":
-        with archive.open("rb") as compressed:
-            yield compressed
-        return
-    # The package is a zip file with two compressed tars: one for its metadata and one for its files.
-    with zipfile.ZipFile(archive) as package, package.open(f"pkg-{archive.stem}.tar.zst") as member:
-        yield member
 
 
 def conda_url(source: Conda) -> str:

@@ -39,8 +39,8 @@ def in_child(action: Callable[[], None]) -> str:
     os.close(write)
     with os.fdopen(read, "rb") as pipe:
         text = pipe.read().decode(errors="replace")
-    os.waitpid(pid, 0)
-    return text
+    code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+    return f"killed by signal {-code}" if code < 0 else text  # a seccomp filter may kill it
 
 
 def host_namespaces() -> str:

@@ -31,7 +31,7 @@ from componentbase import accounts, linux
 from componentbase.forwarder import Forwarder
 from deploy import ROOT, ExpectedError
 from deploy.plan import folder
-from deploy.system import external, polling
+from deploy.system import external, polling, preflight
 
 LOCK = "rootless.lock"
 WHO = "HARDWAY_ROOTLESS"  # set inside the cluster to the user's UID on the machine
@@ -98,9 +98,8 @@ def forbidden() -> str | None:
     """Return the reason why this machine cannot run a rootless cluster, or None if it can."""
     # Read these first, because in a user namespace without an ID map both are those of `nobody`.
     uid, gid = os.geteuid(), os.getegid()
-    pid = os.fork()
-    if pid == 0:
-        code = 0
+
+    def attempt() -> None:
         try:
             linux.unshare(linux.CLONE_NEWUSER)
             _write_maps(uid, gid)
@@ -108,17 +107,14 @@ def forbidden() -> str | None:
             linux.mount("none", "/", flags=linux.MS_REC | linux.MS_PRIVATE)
             linux.mount("tmpfs", "/tmp", "tmpfs")
         except OSError as error:
-            code = error.errno or 1
-        finally:
-            os._exit(min(code, 255))
-    code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
-    if code == 0:
+            raise OSError(os.strerror(error.errno or 1)) from None
+
+    if not (cause := preflight.in_child(attempt)):
         return None
-    remedies = forbidding(_read)
-    advice = " and ".join(remedies) or (
+    advice = " and ".join(forbidding(_read)) or (
         "no known setting explains this; a container or a security module may be the cause"
     )
-    return f"the kernel forbids user namespaces for non-root users ({os.strerror(code)}): {advice}"
+    return f"the kernel forbids user namespaces for non-root users ({cause}): {advice}"
 
 
 def parse_ranges(text: str, user: str, uid: int) -> Ranges | None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import signal
 import sys
 from pathlib import Path
 from typing import Any
@@ -178,3 +179,7 @@ def test_a_command_enters_no_cgroup_namespace_that_it_is_already_in(monkeypatch:
         ),
         "ls",
     ]
+
+
+def test_a_check_that_is_killed_has_not_passed() -> None:
+    assert preflight.in_child(lambda: os.kill(os.getpid(), signal.SIGKILL)) == "killed by signal 9"
