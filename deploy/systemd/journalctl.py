@@ -20,7 +20,7 @@ from typing import NamedTuple, NoReturn
 
 from componentbase.logtimes import time_of
 from deploy import systemd
-from deploy.systemd import services
+from deploy.systemd import services, unitfile
 
 LOGS = Path("/var/log")
 SUPERVISOR = "supervisor"
@@ -35,8 +35,6 @@ LEVELS = (
     (4, re.compile(r"\S+ WARNING |\S+ level=warn|W\d{4} |\[WARNING\]")),
     (7, re.compile(r"\S+ DEBUG |\S+ level=debug")),
 )
-SPANS = {"s": 1, "sec": 1, "second": 1, "m": 60, "min": 60, "minute": 60, "h": 3600, "hr": 3600, "hour": 3600}
-SPANS |= {"d": 86400, "day": 86400, "w": 604800, "week": 604800}
 STAMPS = {"short": "%b %d %H:%M:%S", "short-iso": "%Y-%m-%dT%H:%M:%S%z", "short-precise": "%b %d %H:%M:%S.%f"}
 
 
@@ -58,14 +56,10 @@ def moment(text: str, now: datetime | None = None) -> float:
     if text in named:
         return named[text].timestamp()
     if text.startswith("-") or text.endswith(" ago"):
-        span = text.removeprefix("-").removesuffix(" ago")
-        parts = [
-            (float(count), SPANS.get(word) or SPANS.get(word[:-1]))
-            for count, word in re.findall(r"([\d.]+) *([a-z]+)", span)
-        ]
-        if not re.fullmatch(r"( *[\d.]+ *[a-z]+)+", span) or not all(size for _, size in parts):
+        span = re.sub("(sec|min|hr)s", r"\1", text.removeprefix("-").removesuffix(" ago"))
+        if (seconds := unitfile.time_span(span.strip())) is None:
             raise ValueError(text)
-        return now.timestamp() - sum(count * (size or 0) for count, size in parts)
+        return now.timestamp() - seconds
     dated = f"{now.date()} {text}" if re.match(r"\d\d:", text) else text
     return datetime.fromisoformat(dated.replace(" UTC", "Z")).timestamp()
 

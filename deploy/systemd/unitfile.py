@@ -53,6 +53,7 @@ SECONDS: dict[str, float] = {
     **dict.fromkeys(("m", "min", "minute", "minutes"), 60),
     **dict.fromkeys(("h", "hr", "hour", "hours"), 3600),
     **dict.fromkeys(("d", "day", "days"), 86_400),
+    **dict.fromkeys(("w", "week", "weeks"), 604_800),
 }
 DURATION = re.compile(r"(\d{1,9}(?:\.\d+)?) *([a-z]*) *")
 TYPES = ("simple", "exec", "idle", "notify", "oneshot")
@@ -168,14 +169,20 @@ def _stop_timeout(name: str, values: Sequence[str]) -> float:
     return _seconds(name, "TimeoutStopSec", values) or math.inf
 
 
-def _seconds(name: str, key: str, values: Sequence[str]) -> float | None:
-    """Parse a setting's last value as a time span, such as `1min 30s`. Returns None if it is not set."""
-    if not values:
+def time_span(text: str) -> float | None:
+    """Parse a time span, such as `1min 30s`, into seconds (systemd.time(7)). Returns None if invalid."""
+    parts = DURATION.findall(text)
+    if not parts or DURATION.sub("", text) or any(unit not in SECONDS for _, unit in parts):
         return None
-    parts = DURATION.findall(values[-1])
-    if DURATION.sub("", values[-1]) or any(unit not in SECONDS for _, unit in parts):
-        raise UnitFileError(f"{name}.service: {key}={values[-1]} is not a number of seconds")
     return sum(float(number) * SECONDS[unit] for number, unit in parts)
+
+
+def _seconds(name: str, key: str, values: Sequence[str]) -> float | None:
+    """Parse a setting's last value as a time span. Returns None if it is not set."""
+    seconds = time_span(values[-1]) if values else None
+    if values and seconds is None:
+        raise UnitFileError(f"{name}.service: {key}={values[-1]} is not a number of seconds")
+    return seconds
 
 
 def _choice(name: str, key: str, values: Sequence[str], known: Sequence[str]) -> str:

@@ -306,7 +306,16 @@ def test_a_log_is_followed_over_its_rotation(base: Path) -> None:
 
 @pytest.mark.parametrize(
     ("text", "seconds"),
-    [("1 hour ago", 3600), ("10 minutes ago", 600), ("-1h 30min", 5400), ("today", 43200), ("now", 0)],
+    [
+        ("1 hour ago", 3600),
+        ("10 minutes ago", 600),
+        ("-1h 30min", 5400),
+        ("today", 43200),
+        ("now", 0),
+        ("-500ms", 0.5),
+        ("5 mins ago", 300),
+        ("-2weeks", 1209600),
+    ],
 )
 def test_times_are_read_as_systemd_has_them(text: str, seconds: int) -> None:
     now = datetime(2026, 3, 1, 12, tzinfo=UTC)
