@@ -192,15 +192,6 @@ class Authority:
         return builder.sign(self.key, hashes.SHA256())
 
 
-@dataclass(frozen=True)
-class Ensured:
-    """The result of `ensure_leaf`: the paths of the pair, and the reason if it was signed again."""
-
-    certificate: Path
-    key: Path
-    reason: str | None
-
-
 def ensure_authority(directory: Path, name: str, common_name: str, *, now: datetime.datetime) -> Authority:
     """The authority `<name>.pem` / `<name>-key.pem`; created, or renewed with the same key, if necessary.
 
@@ -224,13 +215,13 @@ def ensure_authority(directory: Path, name: str, common_name: str, *, now: datet
 
 def ensure_leaf(
     directory: Path, name: str, profile: Profile, authority: Authority, *, now: datetime.datetime
-) -> Ensured:
+) -> str | None:
     """The pair `<name>.pem` / `<name>-key.pem` for `profile`.
 
-    The certificate is signed again only if it is absent or has a flaw.
+    The certificate is signed again only if it is absent or has a flaw. Returns that reason, or None.
     """
-    path, key_path = directory / f"{name}.pem", directory / f"{name}-key.pem"
-    key = ensure_key(key_path)
+    path = directory / f"{name}.pem"
+    key = ensure_key(directory / f"{name}-key.pem")
     try:
         certificate = load_certificate(path)
         reason = flaw(certificate, key.public_key(), profile, authority.certificate, now=now)
@@ -240,4 +231,4 @@ def ensure_leaf(
         reason = str(error)
     if reason is not None:
         atomicfile.write(path, certificate_pem(authority.issue(profile, key, now=now)), PUBLIC)
-    return Ensured(path, key_path, reason)
+    return reason

@@ -16,7 +16,7 @@ from pki.errors import PKIError
 KEY_BYTES = 32  # AES-256
 
 
-def build(key: bytes, *, name: str = "key1", resources: tuple[str, ...] = ("secrets",)) -> dict[str, Any]:
+def build(key: bytes) -> dict[str, Any]:
     """New objects are encrypted with `key` (aescbc).
 
     The provider `identity` allows reading unencrypted ones.
@@ -27,8 +27,8 @@ def build(key: bytes, *, name: str = "key1", resources: tuple[str, ...] = ("secr
         "kind": "EncryptionConfiguration",
         "resources": [
             {
-                "resources": list(resources),
-                "providers": [{"aescbc": {"keys": [{"name": name, "secret": encoded}]}}, {"identity": {}}],
+                "resources": ["secrets"],
+                "providers": [{"aescbc": {"keys": [{"name": "key1", "secret": encoded}]}}, {"identity": {}}],
             }
         ],
     }

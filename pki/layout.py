@@ -190,7 +190,6 @@ class Inventory:
 
     def _worker_files(self, host: str) -> dict[str, Path]:
         return {
-            "/etc/kubernetes/pki/ca.pem": self.path("ca.pem"),
             "/etc/kubernetes/pki/kubelet.pem": self.path(f"{host}/kubelet.pem"),
             "/etc/kubernetes/pki/kubelet-key.pem": self.path(f"{host}/kubelet-key.pem"),
             "/etc/kubernetes/kubelet.kubeconfig": self.path(f"{host}/kubelet.kubeconfig"),
@@ -254,9 +253,8 @@ def _certificates(directory: Path, names: ClusterNames, now: datetime.datetime) 
         for stem, common_name in AUTHORITIES.items()
     }
     for leaf in leaves(names):
-        done = ca.ensure_leaf(directory, leaf.stem, leaf.profile, authorities[leaf.authority], now=now)
-        if done.reason is not None:
-            yield f"{leaf.stem}.pem: {done.reason}"
+        if reason := ca.ensure_leaf(directory, leaf.stem, leaf.profile, authorities[leaf.authority], now=now):
+            yield f"{leaf.stem}.pem: {reason}"
     public, private = directory / "service-account.pem", directory / "service-account-key.pem"
     if strictpath.exists(public) and not strictpath.exists(private):
         raise PKIError(

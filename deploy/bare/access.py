@@ -24,7 +24,6 @@ from deploy.bringup import privileges
 from deploy.hosts import inspection
 from deploy.plan.state import State
 from deploy.system import hostenvironment
-from deploy.topology import Host
 
 LOGIN = {"PATH": layout.PATH, "HOME": "/root", "USER": "root", "SHELL": "/bin/bash", "TERM": "dumb"}
 NAME_LENGTH = 15  # the kernel truncates process names to this length
@@ -90,10 +89,6 @@ class BareHost(SystemdHost, LocalHost):
     def _output_and_time(self, command: Sequence[str]) -> tuple[str, float]:
         return self._output(command), time.monotonic()
 
-    @property
-    def _entry(self) -> Host:
-        return Host(self.host, layout.ROLE, "")
-
     def units(self) -> dict[str, UnitStatus]:
         """List the host's services and static pods.
 
@@ -102,7 +97,7 @@ class BareHost(SystemdHost, LocalHost):
         units = self.services(installed.DAEMONS)
         running = self.running(self.static_pods)
         for name in self.static_pods:
-            log = installed.pod_log(self.state, self._entry, name)
+            log = installed.pod_log(self.state, self.host, name)
             phase = Phase.RUNNING if name in running else Phase.STOPPED
             restarts = int(log.stem) if log and log.stem.isdecimal() else None
             if name not in units or not units[name].is_running:  # etcd may run outside the cluster
@@ -113,7 +108,7 @@ class BareHost(SystemdHost, LocalHost):
         return systemd.REAL_NAMES.get(name, name)
 
     def read_config(self, path: str) -> str | None:
-        file = installed.file_of(self.state, self._entry, path)
+        file = installed.file_of(self.state, self.host, path)
         return file.read_text(errors="replace") if file else None
 
     def log_names(self) -> list[str]:
@@ -121,18 +116,18 @@ class BareHost(SystemdHost, LocalHost):
 
     def log_sources(self, units: Sequence[str]) -> list[LogFiles]:
         """Find each daemon's journal or pod log. Journals are only available while the host is up."""
-        services = installed.services(self.state, self._entry) if self.is_up() else []
+        services = installed.services(self.state, self.host) if self.is_up() else []
         found: list[LogFiles] = []
         for name in units:
             if name in services:
                 found.append(Journal(self.host, {name: name}, self.command))
-            elif log := installed.pod_log(self.state, self._entry, name):
+            elif log := installed.pod_log(self.state, self.host, name):
                 found.append(LogFiles(self.host, {name: str(log)}))
         return found
 
     def log_tail(self, unit: str, lines: int) -> list[str]:
-        is_service = unit in installed.services(self.state, self._entry)
-        if not is_service and (log := installed.pod_log(self.state, self._entry, unit)):
+        is_service = unit in installed.services(self.state, self.host)
+        if not is_service and (log := installed.pod_log(self.state, self.host, unit)):
             return logs.last_lines(log, lines)
         journalctl = ["journalctl", "--quiet", "--all", "--output=cat", f"--lines={lines}"]
         return self._output([*journalctl, f"_SYSTEMD_UNIT={unit}.service"]).splitlines()

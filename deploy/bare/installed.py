@@ -15,7 +15,7 @@ from deploy import systemd
 from deploy.bare import layout
 from deploy.bringup import clusters
 from deploy.plan.state import State
-from deploy.topology import API_PORT, Host, Share, Topology, load, loopback_of
+from deploy.topology import API_PORT, Share, Topology, load, loopback_of
 from pki import exported, kubeconfig
 from pki.kubeconfig import Kubeconfig
 from pki.layout import INSIDE_KUBECONFIG, export
@@ -27,24 +27,24 @@ ADMIN_FILES = (layout.ADMIN_CONF, "/root/admin.kubeconfig")  # kubeadm's and the
 SERVER_NAME = "kubernetes"
 
 
-def file_of(state: State, host: Host, path: str) -> Path | None:
+def file_of(state: State, host: str, path: str) -> Path | None:
     """Return the local path of a file on a host, or None if it does not exist.
 
     Symbolic links are ignored, because they may point to the machine's files.
     """
-    file = state.host(host.name) / "own" / path.lstrip("/")
+    file = state.host(host) / "own" / path.lstrip("/")
     return file if file.is_file() and file.resolve() == file else None
 
 
-def services(state: State, host: Host) -> list[str]:
+def services(state: State, host: str) -> list[str]:
     """Return the daemons in DAEMONS that have a unit file on the host."""
     folders = (systemd.DIRECTORY, str(layout.UNITS))
     return [name for name in DAEMONS if any(file_of(state, host, f"{at}/{name}.service") for at in folders)]
 
 
-def pod_log(state: State, host: Host, container: str) -> Path | None:
+def pod_log(state: State, host: str, container: str) -> Path | None:
     """Return the newest log file of a kube-system container. Log files are named by restart count."""
-    logs = state.host(host.name).glob(f"var-log/pods/kube-system_*/{container}/*.log")
+    logs = state.host(host).glob(f"var-log/pods/kube-system_*/{container}/*.log")
     return max(logs, key=lambda path: path.lstat().st_mtime, default=None)
 
 
@@ -70,7 +70,7 @@ def topology_of(state: State) -> Topology:
 
 def topology(state: State) -> Topology:
     """Return the topology of the installed cluster, with node roles detected from the hosts' files."""
-    by_kubeadm = [node for node in layout.NODES if file_of(state, node, "/etc/kubernetes/pki/sa.key")]
+    by_kubeadm = [node for node in layout.NODES if file_of(state, node.name, "/etc/kubernetes/pki/sa.key")]
     controllers = by_kubeadm or [layout.SERVER]
     return replace(
         topology_of(state),
@@ -83,7 +83,7 @@ def topology(state: State) -> Topology:
 
 def _admin_files(state: State, found: Topology) -> Iterator[Path]:
     for host in found.by_role("controller"):
-        yield from filter(None, (file_of(state, host, path) for path in ADMIN_FILES))
+        yield from filter(None, (file_of(state, host.name, path) for path in ADMIN_FILES))
 
 
 def _admin_of(file: Path) -> Kubeconfig:

@@ -29,7 +29,7 @@ def update_hosts(topology: Topology, state: State, up: Iterable[Host]) -> None:
     """Rewrite /etc/hosts on the running hosts, and the cloud config on the controllers among them."""
     cloud = {CLOUD_CONFIG: (configs.cloud_config(topology).encode(), configs.mode(CLOUD_CONFIG))}
     for host in up:
-        names = {"/etc/hosts": (configs.hosts_file(topology, host).encode(), 0o644)}
+        names = {"/etc/hosts": (configs.hosts_file(topology).encode(), 0o644)}
         with contextlib.suppress(HostDown):
             _write(state, host, names | (cloud if host.role == "controller" else {}))
 

@@ -12,41 +12,26 @@ from etcdlite.tools.dump import dump_database, dump_wal
 from etcdlite.tools.restore import Layout
 
 
-def _restore(given: argparse.Namespace) -> None:
-    commands.restore_snapshot(given.snapshot, given, Layout.ETCDLITE)
-
-
-def _status(given: argparse.Namespace) -> None:
-    commands.print_status(given.snapshot, given.write_out)
-
-
-def _serve(given: argparse.Namespace) -> None:
-    serve(given.snapshot, given.encryption_provider_config, skip_hash_check=given.skip_hash_check)
-
-
-def _dump_wal(given: argparse.Namespace) -> None:
-    for line in dump_wal(given.data_dir):
-        print(line)
-
-
-def _dump_database(given: argparse.Namespace) -> None:
-    for line in dump_database(given.data_dir, prefix=given.prefix.encode(), values=given.values):
-        print(line)
-
-
-TOOLS = {
-    "restore": _restore,
-    "status": _status,
-    "serve": _serve,
-    "dump-wal": _dump_wal,
-    "dump-db": _dump_database,
-}
+def _run_tool(given: argparse.Namespace) -> None:
+    match given.tool:
+        case "restore":
+            commands.restore_snapshot(given.snapshot, given, Layout.ETCDLITE)
+        case "status":
+            commands.print_status(given.snapshot, given.write_out)
+        case "serve":
+            serve(given.snapshot, given.encryption_provider_config, skip_hash_check=given.skip_hash_check)
+        case "dump-wal":
+            for line in dump_wal(given.data_dir):
+                print(line)
+        case "dump-db":
+            for line in dump_database(given.data_dir, prefix=given.prefix.encode(), values=given.values):
+                print(line)
 
 
 def run(given: argparse.Namespace) -> int:
     """Run the selected etcd tool and return the exit status."""
     try:
-        TOOLS[given.tool](given)
+        _run_tool(given)
     except BrokenPipeError:  # for example `| head`
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     except commands.FAILURES as error:

@@ -6,8 +6,8 @@ order are fixed. The same content therefore always has the same digest, and impo
 
 from __future__ import annotations
 
-import hashlib
 import io
+import platform
 import tarfile
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -16,7 +16,18 @@ from typing import IO, Any, BinaryIO, Literal
 
 from apimachinery import atomicfile
 from ociimage import platforms
-from ociimage.layout import CONFIG, LAYER, MANIFEST, NAME, REF_NAME, blob_path, descriptor, digest_of, encoded
+from ociimage.layout import (
+    CONFIG,
+    LAYER,
+    MANIFEST,
+    NAME,
+    REF_NAME,
+    blob_path,
+    descriptor,
+    digest_of,
+    digest_of_file,
+    encoded,
+)
 
 EPOCH = "1970-01-01T00:00:00Z"
 HISTORY = [{"created": EPOCH, "created_by": "hardway"}]  # the same in all releases
@@ -27,7 +38,7 @@ class Entry:
     """One entry of the layer: a file, a link or a directory.
 
     A file has `source` (a file on this machine) or `content`. A symbolic link has its target in `link`. A
-    hard link has the path of an earlier entry in `hard_link`. A directory has none of these.
+    directory has none of these.
     """
 
     path: str
@@ -35,7 +46,6 @@ class Entry:
     source: Path | None = None
     content: bytes | None = None
     link: str | None = None
-    hard_link: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -44,12 +54,11 @@ class Image:
 
     references: tuple[str, ...]
     entries: Sequence[Entry]
-    machine: str = "x86_64"
+    machine: str = field(default_factory=platform.machine)
     entrypoint: tuple[str, ...] = ()
     command: tuple[str, ...] = ()
     environment: Mapping[str, str] = field(default_factory=dict)
     user: str = ""
-    working_dir: str = "/"
     ports: tuple[str, ...] = ()
     stop_signal: str = ""
     labels: Mapping[str, str] = field(default_factory=dict)
@@ -61,8 +70,6 @@ def _info(entry: Entry) -> tarfile.TarInfo:
     info.mode = entry.mode
     if entry.link is not None:
         info.type, info.linkname, info.mode = tarfile.SYMTYPE, entry.link, 0o777
-    elif entry.hard_link is not None:
-        info.type, info.linkname = tarfile.LNKTYPE, entry.hard_link.lstrip("/")
     elif entry.content is not None:
         info.size = len(entry.content)
     elif entry.source is not None:
@@ -111,7 +118,7 @@ def write_entries(entries: Iterable[Entry], target: IO[bytes], mode: Literal["w"
 
 def config_document(image: Image, layer_digest: str) -> dict[str, Any]:
     """Return the OCI image configuration for an image with one layer."""
-    settings: dict[str, Any] = {"WorkingDir": image.working_dir}
+    settings: dict[str, Any] = {"WorkingDir": "/"}
     if image.entrypoint:
         settings["Entrypoint"] = list(image.entrypoint)
     if image.command:
@@ -134,11 +141,6 @@ def config_document(image: Image, layer_digest: str) -> dict[str, Any]:
         "rootfs": {"type": "layers", "diff_ids": [layer_digest]},
         "history": HISTORY,
     }
-
-
-def _file_digest(path: Path) -> str:
-    with path.open("rb") as file:
-        return "sha256:" + hashlib.file_digest(file, "sha256").hexdigest()
 
 
 def write_archive(images: Sequence[Image], path: Path) -> list[str]:
@@ -168,9 +170,10 @@ def write_archive(images: Sequence[Image], path: Path) -> list[str]:
 
 def _image_blobs(image: Image, layer: Path) -> tuple[dict[str, Any], list[Entry]]:
     """Write an image's layer to `layer`, and return its manifest descriptor and its blob entries."""
-    with layer.open("wb") as file:
+    with layer.open("w+b") as file:
         write_layer(image.entries, file)
-    layer_digest = _file_digest(layer)
+        file.seek(0)
+        layer_digest = digest_of_file(file)
     config = encoded(config_document(image, layer_digest))
     manifest = encoded(
         {

@@ -13,7 +13,6 @@ import io
 import json
 import marshal
 import os
-import platform
 import re
 import shutil
 import subprocess
@@ -403,7 +402,6 @@ def daemon_image(
     return Image(
         references=references,
         entries=entries,
-        machine=platform.machine(),
         entrypoint=(f"{HOME}/bin/python3", "-m", package),
         test=(f"{HOME}/bin/python3", "-c", f"import ssl, {package}.app"),
         environment={

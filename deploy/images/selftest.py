@@ -65,9 +65,7 @@ def _unpack(image: Image, root: str) -> None:
         if entry.link is not None:
             path.symlink_to(entry.link)
             continue
-        if entry.hard_link is not None:
-            path.hardlink_to(Path(root, entry.hard_link.lstrip("/")))
-        elif entry.content is not None:
+        if entry.content is not None:
             path.write_bytes(entry.content)
         elif entry.source is not None:
             shutil.copyfile(entry.source, path)

@@ -7,7 +7,6 @@ first cluster need not wait for it.
 from __future__ import annotations
 
 import contextlib
-import platform
 import re
 import subprocess
 import sys
@@ -146,7 +145,6 @@ def busybox_image() -> Image:
     return Image(
         references=BUSYBOX_REFERENCES,
         entries=_busybox_entries(busybox()),
-        machine=platform.machine(),
         command=("sh",),
         environment={"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"},
     )
@@ -161,7 +159,6 @@ def pause_image() -> Image:
             Entry("bin/busybox", 0o755, content=content),
             Entry("pause", 0o755, content=PAUSE_SCRIPT),
         ],
-        machine=platform.machine(),
         entrypoint=("/pause",),
         test=("/pause", "-v"),
         environment={"PATH": "/bin"},

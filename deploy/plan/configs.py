@@ -77,7 +77,6 @@ class Machine:
     """
 
     restrict_oom: bool
-    snapshotter: str = "overlayfs"
     limits: bool = True
     python: str = "/opt/hardway/.venv/bin"
     search: tuple[str, ...] = ()
@@ -100,7 +99,7 @@ def _yaml(document: Mapping[str, Any]) -> str:
     return yaml.safe_dump(dict(document), sort_keys=False)
 
 
-def hosts_file(topology: Topology, host: Host) -> str:
+def hosts_file(topology: Topology) -> str:
     """Render /etc/hosts, with an entry for every host of the cluster."""
     lines = ["127.0.0.1 localhost", *(f"{other.address} {other.name}" for other in topology.hosts)]
     return "\n".join(lines) + "\n"
@@ -223,7 +222,7 @@ oom_score = 0
     config_path = "/etc/containerd/certs.d"
 
   [plugins."io.containerd.grpc.v1.cri".containerd]
-    snapshotter = "{snapshotter}"
+    snapshotter = "overlayfs"
     default_runtime_name = "runc"
 
     [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
@@ -258,7 +257,6 @@ def containerd_config(machine: Machine, more: Mapping[str, Handler]) -> str:
         socket=CONTAINERD_SOCKET.removeprefix("unix://"),
         pause=ownimages.SANDBOX,
         restrict=str(machine.restrict_oom).lower(),
-        snapshotter=machine.snapshotter,
         others=("" if "crun" in more else _CRUN) + handlers.tables(more),
         cni=json.dumps(CNI_BIN if machine.own_cni else machine.cni),
     )
@@ -440,7 +438,7 @@ def files_for(topology: Topology, host: Host, machine: Machine, *, cgroup_root: 
     """Render all configuration files of `host`. `cgroup_root` is the parent cgroup of its pods."""
     files = {
         "/etc/hostname": host.name + "\n",
-        "/etc/hosts": hosts_file(topology, host),
+        "/etc/hosts": hosts_file(topology),
         "/etc/resolv.conf": resolv_conf(topology, machine),
         HOST_ENV: host_environment(topology, host, machine, cgroup_root),
     }

@@ -10,7 +10,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any, NamedTuple
+from functools import partial
+from typing import Any
 
 from componentbase import version, wellknown
 from deploy.topology import API_PORT, Host, Topology, TopologyError, UnitOverride
@@ -282,20 +283,17 @@ def _containerd(topology: Topology, host: Host) -> Unit:
     return Unit(name="containerd", program="containerd", flags=flags)
 
 
-def _kubelet(cgroup_root: str) -> Callable[[Topology, Host], Unit]:
-    def build(topology: Topology, host: Host) -> Unit:
-        flags = {
-            "config": f"{ETC}/kubelet-config.yaml",
-            "kubeconfig": f"{ETC}/kubelet.kubeconfig",
-            "hostname-override": host.name,
-            "node-ip": ",".join(topology.network.addresses_of(host.address)),
-            "cloud-provider": "external",
-            "container-runtime-endpoint": EMBEDDED if topology.runtime == "embedded" else CONTAINERD_SOCKET,
-            "cgroup-root": cgroup_root,
-        }
-        return Unit(name="kubelet", package="kubelet", flags=flags)
-
-    return build
+def _kubelet(cgroup_root: str, topology: Topology, host: Host) -> Unit:
+    flags = {
+        "config": f"{ETC}/kubelet-config.yaml",
+        "kubeconfig": f"{ETC}/kubelet.kubeconfig",
+        "hostname-override": host.name,
+        "node-ip": ",".join(topology.network.addresses_of(host.address)),
+        "cloud-provider": "external",
+        "container-runtime-endpoint": EMBEDDED if topology.runtime == "embedded" else CONTAINERD_SOCKET,
+        "cgroup-root": cgroup_root,
+    }
+    return Unit(name="kubelet", package="kubelet", flags=flags)
 
 
 def _proxy_flags(host: Host, *, policies_only: bool) -> dict[str, str]:
@@ -313,20 +311,6 @@ def _kubeproxy(topology: Topology, host: Host) -> Unit:
 
 def _networkpolicy(topology: Topology, host: Host) -> Unit:
     return Unit(name=NETWORK_POLICY, package="kubeproxy", flags=_proxy_flags(host, policies_only=True))
-
-
-class PolicyAgentUnit(NamedTuple):
-    unit: str
-    metrics_port: int
-
-
-def policy_agent(topology: Topology, host: Host) -> PolicyAgentUnit:
-    """Return the name and metrics port of the unit that enforces NetworkPolicies on a node."""
-    if topology.change_of(host, "kubeproxy").exec is not None:
-        return PolicyAgentUnit(NETWORK_POLICY, wellknown.POLICY_METRICS_PORT)
-    if not topology.network.has_proxy:  # the agent runs alone, in the unit that it usually shares
-        return PolicyAgentUnit("kubeproxy", wellknown.POLICY_METRICS_PORT)
-    return PolicyAgentUnit("kubeproxy", wellknown.PROXY_METRICS_PORT)
 
 
 def overlay(kubeconfig: str, address: str, **flags: str) -> Unit:
@@ -412,7 +396,7 @@ def unit_names(topology: Topology, host: Host) -> tuple[str, ...]:
     absent = {"containerd"} if topology.runtime == "embedded" else set()
     if not topology.network.is_overlay:
         absent.add("overlay")
-    if policy_agent(topology, host).unit != NETWORK_POLICY:
+    if topology.change_of(host, "kubeproxy").exec is None:  # our kube-proxy also enforces the policies
         absent.add(NETWORK_POLICY)
     names = () if host.role == "controller" and topology.has_static_pods else UNITS[host.role]
     if host.role == "controller" and topology.runs_pods(host):
@@ -457,7 +441,7 @@ def _built(topology: Topology, host: Host, names: Iterable[str], cgroup_root: st
         "metricsserver": _metricsserver,
         "addonmanager": _addonmanager,
         "containerd": _containerd,
-        "kubelet": _kubelet(cgroup_root),
+        "kubelet": partial(_kubelet, cgroup_root),
         "kubeproxy": _kubeproxy,
         NETWORK_POLICY: _networkpolicy,
         "overlay": _overlay,

@@ -69,6 +69,6 @@ def _users_etcd(state: State, host: Host) -> tuple[str, ssl.SSLContext | None]:
     kubeadm's etcd requires a client certificate, while the tutorial's etcd has no TLS.
     """
     ca, certificate, key = (
-        installed.file_of(state, host, f"/etc/kubernetes/pki/etcd/{name}") for name in KUBEADM_ETCD_FILES
+        installed.file_of(state, host.name, f"/etc/kubernetes/pki/etcd/{name}") for name in KUBEADM_ETCD_FILES
     )
     return "127.0.0.1", tlsutil.client_context(ca, certificate, key) if ca else None

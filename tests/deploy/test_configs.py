@@ -88,7 +88,7 @@ def test_a_fixed_range_is_configured_at_once() -> None:
 
 
 def test_hosts_know_each_other() -> None:
-    lines = configs.hosts_file(TOPOLOGY, TOPOLOGY.host("worker-0")).splitlines()
+    lines = configs.hosts_file(TOPOLOGY).splitlines()
     assert "10.240.0.12 controller-2" in lines
     assert len(lines) == 1 + len(TOPOLOGY.hosts)
 

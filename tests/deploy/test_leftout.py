@@ -27,7 +27,7 @@ from deploy.images.standard import Archive
 from deploy.machines import plan as machines
 from deploy.plan import configs
 from deploy.plan.state import State
-from deploy.plan.units import policy_agent, units_for
+from deploy.plan.units import units_for
 from deploy.topology import Topology, TopologyError
 from deploy.topology.fields import ADDONS
 from tests.deploy.up import Up
@@ -204,7 +204,6 @@ def test_a_node_has_one_policy_agent_with_any_proxy(
         each for each in units_for(found, found.hosts[0], cgroup_root="/") if each.package == "kubeproxy"
     )
     assert (agent.name, "policies-only" in agent.flags) == (unit, port == 10247)
-    assert policy_agent(found, found.hosts[0]) == (unit, port)
 
 
 def test_without_our_proxy_policies_stay() -> None:

@@ -23,7 +23,6 @@ def example(tmp_path: Path) -> Image:
         entries=[
             Entry("bin/tool", 0o755, source=source),
             Entry("bin/alias", link="tool"),
-            Entry("bin/hard", hard_link="bin/tool"),
             Entry("etc/config", 0o640, content=b"x=1"),
             Entry("tmp", 0o1777),
         ],
@@ -74,7 +73,6 @@ def test_layout_index_manifest_config_and_layer_agree(tmp_path: Path) -> None:
         "bin": (tarfile.DIRTYPE, 0o755, ""),
         "bin/tool": (tarfile.REGTYPE, 0o755, ""),
         "bin/alias": (tarfile.SYMTYPE, 0o777, "tool"),
-        "bin/hard": (tarfile.LNKTYPE, 0o755, "bin/tool"),
         "etc": (tarfile.DIRTYPE, 0o755, ""),
         "etc/config": (tarfile.REGTYPE, 0o640, ""),
         "tmp": (tarfile.DIRTYPE, 0o1777, ""),

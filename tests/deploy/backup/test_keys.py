@@ -19,7 +19,7 @@ from tests.deploy.backup.oldcluster import TOPOLOGY, VALUES, Old, ShellHost, wri
 pytestmark = [pytest.mark.medium, pytest.mark.needs("root")]
 Hosts = dict[str, ShellHost]
 KEY, USUAL, MOVED = b"k" * 32, "/etc/kubernetes/encryption-config.yaml", "/etc/kubernetes/enc/enc.yaml"
-MINE = yaml.safe_dump(encryption.build(KEY, name="key1"))  # the name of the cluster's first key
+MINE = yaml.safe_dump(encryption.build(KEY))  # with the name of the cluster's first key
 SECRETS = "/registry/secrets/default/"
 
 
