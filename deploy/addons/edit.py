@@ -175,17 +175,10 @@ def labelled(file: str, mode: str | None) -> bytes:
 
 def refuse_taken(folders: Folders, name: str, objects: Sequence[Object]) -> None:
     """Raise BadManifest if one of the objects already belongs to another add-on."""
-    mine = {identity(obj): obj for obj in objects}
-    for file, holders in folders.copies().items():
-        if addon_name(file) == name:
-            continue
-        try:
-            theirs = files.parse(next(iter(holders.values())).read_bytes())
-        except BadManifest:
-            continue
-        for obj in theirs:
+    mine = set(map(identity, objects))
+    for other in map(addon_name, folders.copies()):
+        for obj in objects_of(folders, other) if other != name else ():
             if identity(obj) in mine:
-                other = addon_name(file)
                 is_replaceable = other in ADDONS and ADDONS[other].field
                 remedy = f": first run `hardway addons remove {other}`" if is_replaceable else ""
                 raise BadManifest(f"{described(obj)} belongs to the add-on {other}{remedy}")

@@ -22,6 +22,7 @@ from deploy.backup import pauser, programs
 from deploy.backup.pauser import Survey
 from deploy.backup.programs import Failed
 from deploy.plan.state import State
+from deploy.system import external
 
 RECORD = "/run/hardway-paused"
 # A host ends its pause after this many seconds without progress. A silent node becomes NotReady after 50 s.
@@ -109,10 +110,7 @@ class _Pauser:
 
     def wait(self) -> None:
         """Wait for the pauser to exit after `close`. A disconnected host resumes after DEADLINE."""
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            self._process.wait(END_TIMEOUT)
-        self._process.kill()
-        self._process.wait()
+        external.finish(self._process, END_TIMEOUT)
         self._output.close()
 
     def check(self) -> None:

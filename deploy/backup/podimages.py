@@ -29,7 +29,7 @@ from deploy.backup.programs import Failed
 from deploy.images import nodes, stored
 from deploy.images.errors import LoadError
 from deploy.images.nodes import Silent
-from deploy.inventory import places, unusedimages
+from deploy.inventory import places, unusedimages, workloads
 from deploy.plan.state import State
 from deploy.topology import Topology
 from ociimage import files, ownimages, pullrecords
@@ -38,7 +38,6 @@ from ociimage.layout import Image, read_image, read_images
 from ociimage.reference import Reference, parse
 
 STATUSES = {"initContainers": "initContainerStatuses", "containers": "containerStatuses"}
-MIRROR = "kubernetes.io/config.mirror"
 PULLED = f"{wellknown.EMBEDDED_ROOT}/images/pulled"
 
 
@@ -61,7 +60,7 @@ class _Use:
 
 def _uses(pod: Object) -> Iterator[_Use]:
     """Yield the images that a pod will need again after a restore, except for Hardway's own."""
-    if o.status(pod).get("phase") in ("Succeeded", "Failed") or MIRROR in o.annotations_of(pod):
+    if workloads.has_terminated(pod) or workloads.MIRROR in o.annotations_of(pod):
         return
     for kind, status_kind in STATUSES.items():
         ids = {each["name"]: each.get("imageID") or "" for each in o.status(pod).get(status_kind) or ()}

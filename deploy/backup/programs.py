@@ -14,6 +14,7 @@ from collections.abc import Callable, Sequence
 from typing import IO
 
 from deploy.access.host import ClusterHost, HostUnreachable
+from deploy.system import external
 from deploy.topology import Host
 
 SILENCE = 120.0  # seconds without output after which a program is aborted
@@ -59,7 +60,8 @@ def append(
             raise Failed(f"the program did not exit within {SILENCE:g} s") from None
         finally:
             process.stdout.close()
-            _stop(process)
+            process.terminate()  # unlike SIGKILL, this lets its shell traps run
+            external.finish(process, LOOK)
         errors.seek(0)
         lines = errors.read().decode(errors="replace").strip().splitlines()
     if code not in exit_codes:
@@ -105,13 +107,3 @@ def _copy(source: int, target: IO[bytes], on_progress: Callable[[], None]) -> No
         if time.monotonic() > reported + LOOK:
             on_progress()
             reported = time.monotonic()
-
-
-def _stop(process: subprocess.Popen[bytes]) -> None:
-    """Terminate the process so that its shell traps can run, and kill it if it does not exit."""
-    process.terminate()
-    try:
-        process.wait(LOOK)
-    except subprocess.TimeoutExpired:
-        process.kill()
-        process.wait()

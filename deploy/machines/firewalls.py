@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import json
 import shlex
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -53,19 +53,13 @@ def needs(topology: Topology, only: str = "") -> list[Need]:
 def closed(wanted: Sequence[Need]) -> list[str]:
     """Try these connections, and return a message for each that fails. Raises MachineError."""
     with contextlib.ExitStack() as stack:
-        for host, ports in _grouped((need.target, str(need.port)) for need in wanted):
+        for host in dict.fromkeys(need.target for need in wanted):
+            ports = dict.fromkeys(str(need.port) for need in wanted if need.target == host)
             program = ["python3", "-c", SOURCE, "hold", host.address, *ports]
             stack.enter_context(Remote(host).hold(program, "ready"))
         sources = dict.fromkeys(need.source for need in wanted)
         found = each(list(sources), lambda host: _failures(host, [n for n in wanted if n.source == host]))
     return [sentence for sentences in found for sentence in sentences]
-
-
-def _grouped(pairs: Iterable[tuple[Host, str]]) -> Iterable[tuple[Host, list[str]]]:
-    groups: dict[Host, dict[str, None]] = {}
-    for host, port in pairs:
-        groups.setdefault(host, {})[port] = None
-    return [(host, list(ports)) for host, ports in groups.items()]
 
 
 def _failures(host: Host, wanted: Sequence[Need]) -> list[str]:

@@ -18,6 +18,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
+from apimachinery.nodenetwork import internal_ip
 from apimachinery.objects import Object
 from componentbase import log
 from deploy.access.api import Api, APIError, Unreachable
@@ -39,9 +40,7 @@ def ranges(nodes: Iterable[Object]) -> dict[str, tuple[str, str]]:
     """Return name -> (pod CIDR, InternalIP) for the nodes that have both."""
     found = {}
     for node in nodes:
-        cidr = node.get("spec", {}).get("podCIDR")
-        addresses = (node.get("status") or {}).get("addresses") or ()
-        address = next((each["address"] for each in addresses if each["type"] == "InternalIP"), None)
+        cidr, address = node.get("spec", {}).get("podCIDR"), internal_ip(node, 4)
         if cidr and address:
             found[node["metadata"]["name"]] = (cidr, address)
     return found

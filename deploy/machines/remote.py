@@ -22,6 +22,7 @@ from deploy.access.unitstatus import UnitStatus
 from deploy.hosts import inspection
 from deploy.machines import ssh
 from deploy.machines.ssh import command_line, explain, forward_line, user_of
+from deploy.system import external
 from deploy.topology import Host
 
 RUN_AND_PRINT_TIME = '"$@" && python3 -ISc "import time; print(time.monotonic())"'
@@ -136,8 +137,4 @@ def _log(unit: str) -> str:
 def _stop(process: subprocess.Popen[bytes], connection: socket.socket) -> None:
     """Close a connection, and wait until its `ssh` has exited."""
     connection.close()
-    try:
-        process.wait(GRACE)
-    except subprocess.TimeoutExpired:
-        process.kill()
-        process.wait()
+    external.finish(process, GRACE)

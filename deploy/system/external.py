@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import subprocess
 import sys
@@ -57,3 +58,11 @@ def run(
 def python_environment() -> dict[str, str]:
     """Return an environment in which a child process can import the same packages as this process."""
     return {**os.environ, "PYTHONPATH": os.pathsep.join(entry for entry in sys.path if entry)}
+
+
+def finish(process: subprocess.Popen[bytes], timeout: float) -> None:
+    """Wait for a process to exit, and kill it after `timeout` seconds."""
+    with contextlib.suppress(subprocess.TimeoutExpired):
+        process.wait(timeout)
+    process.kill()
+    process.wait()

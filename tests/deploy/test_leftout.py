@@ -188,22 +188,22 @@ def test_containerd_looks_where_daemon_sets_put_their_plugins(share: str, own: b
 
 @pytest.mark.parametrize("family", ["ipv4", "dual"])
 @pytest.mark.parametrize(
-    ("mode", "change", "unit", "port"),
+    ("mode", "change", "unit", "policies_only"),
     [
-        ("nftables", {}, "kubeproxy", 10249),
-        ("none", {}, "kubeproxy", 10247),
-        ("iptables", {"exec": "/opt/kube-proxy"}, "networkpolicy", 10247),
+        ("nftables", {}, "kubeproxy", False),
+        ("none", {}, "kubeproxy", True),
+        ("iptables", {"exec": "/opt/kube-proxy"}, "networkpolicy", True),
     ],
 )
 def test_a_node_has_one_policy_agent_with_any_proxy(
-    family: str, mode: str, change: dict[str, str], unit: str, port: int
+    family: str, mode: str, change: dict[str, str], unit: str, policies_only: bool
 ) -> None:
     hosts = [{key: value for key, value in host.items() if key != "podCIDR"} for host in HOSTS]
     found = parsed(hosts=hosts, network={"proxyMode": mode, "ipFamily": family}, units={"kubeproxy": change})
     [agent] = (
         each for each in units_for(found, found.hosts[0], cgroup_root="/") if each.package == "kubeproxy"
     )
-    assert (agent.name, "policies-only" in agent.flags) == (unit, port == 10247)
+    assert (agent.name, "policies-only" in agent.flags) == (unit, policies_only)
 
 
 def test_without_our_proxy_policies_stay() -> None:
