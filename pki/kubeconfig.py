@@ -61,32 +61,28 @@ def _base64(data: bytes) -> str:
     return base64.b64encode(data).decode("ascii")
 
 
-def build(
-    cluster_name: str, server: str, ca_pem: bytes, cert_pem: bytes, key_pem: bytes, *, user: str = "default"
+def single(
+    name: str, cluster: Mapping[str, Any], user: str, credentials: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """A kubeconfig with one cluster, one user, one context, and the PEM data embedded."""
+    """A kubeconfig with one cluster, one user and one context. The context has the cluster's name."""
     return {
         "apiVersion": "v1",
         "kind": "Config",
-        "clusters": [
-            {
-                "name": cluster_name,
-                "cluster": {"certificate-authority-data": _base64(ca_pem), "server": server},
-            }
-        ],
-        "users": [
-            {
-                "name": user,
-                "user": {
-                    "client-certificate-data": _base64(cert_pem),
-                    "client-key-data": _base64(key_pem),
-                },
-            }
-        ],
-        "contexts": [{"name": cluster_name, "context": {"cluster": cluster_name, "user": user}}],
-        "current-context": cluster_name,
+        "clusters": [{"name": name, "cluster": dict(cluster)}],
+        "users": [{"name": user, "user": dict(credentials)}],
+        "contexts": [{"name": name, "context": {"cluster": name, "user": user}}],
+        "current-context": name,
         "preferences": {},
     }
+
+
+def build(
+    cluster_name: str, server: str, ca_pem: bytes, cert_pem: bytes, key_pem: bytes, *, user: str = "default"
+) -> dict[str, Any]:
+    """A kubeconfig for one user, with the PEM data embedded."""
+    cluster = {"certificate-authority-data": _base64(ca_pem), "server": server}
+    credentials = {"client-certificate-data": _base64(cert_pem), "client-key-data": _base64(key_pem)}
+    return single(cluster_name, cluster, user, credentials)
 
 
 def dump(document: Mapping[str, Any]) -> bytes:

@@ -233,9 +233,8 @@ def write_commands_kubeconfig(directory: Path, name: str, server: str) -> bool:
 
     It refers to the administrator's files, so it stays right when anybody renews them.
     """
-    document = kubeconfig.build(name, server, b"", b"", b"", user="admin")
-    document["clusters"][0]["cluster"] = {"certificate-authority": "ca.pem", "server": server}
-    document["users"][0]["user"] = {"client-certificate": "admin.pem", "client-key": "admin-key.pem"}
+    files = {"client-certificate": "admin.pem", "client-key": "admin-key.pem"}
+    document = kubeconfig.single(name, {"certificate-authority": "ca.pem", "server": server}, "admin", files)
     return atomicfile.write_for_owner(directory / COMMANDS_KUBECONFIG, kubeconfig.dump(document), PRIVATE)
 
 

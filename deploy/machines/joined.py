@@ -9,13 +9,11 @@ from __future__ import annotations
 
 import json
 from dataclasses import dataclass, replace
-from typing import Any
-
-import yaml
 
 from deploy.machines import plan
 from deploy.plan.units import ETC, PKI, Unit
 from deploy.topology import Host, Topology, UnitOverride
+from pki import kubeconfig
 
 NAME, ADDRESS, TOKEN = "@NAME@", "@ADDRESS@", "@TOKEN@"
 BOOTSTRAP = f"{ETC}/bootstrap.kubeconfig"
@@ -70,15 +68,7 @@ def template(topology: Topology, ca: str, libc: str) -> str:
 def _bootstrap(topology: Topology) -> str:
     """Return the bootstrap kubeconfig, with which the kubelet requests its first certificate."""
     cluster = {"server": topology.server, "certificate-authority": f"{PKI}/ca.pem"}
-    document: dict[str, Any] = {
-        "apiVersion": "v1",
-        "kind": "Config",
-        "clusters": [{"name": topology.name, "cluster": cluster}],
-        "users": [{"name": "bootstrap", "user": {"token": TOKEN}}],
-        "contexts": [{"name": "bootstrap", "context": {"cluster": topology.name, "user": "bootstrap"}}],
-        "current-context": "bootstrap",
-    }
-    return yaml.safe_dump(document, sort_keys=False)
+    return kubeconfig.dump(kubeconfig.single(topology.name, cluster, "bootstrap", {"token": TOKEN})).decode()
 
 
 def fill(text: str, name: str, address: str, token: str) -> Worker:
