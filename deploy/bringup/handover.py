@@ -12,7 +12,6 @@ binds to it again. No pod can start with the volume in between, so the folder is
 from __future__ import annotations
 
 import contextlib
-import signal
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath
@@ -20,7 +19,7 @@ from pathlib import Path, PurePosixPath
 from apimachinery import atomicfile, strictpath
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from componentbase import linux
+from componentbase.portable import die_with_parent
 from deploy.access.api import MERGE, Api, unless_gone
 from deploy.access.control import Control, HostDown
 from deploy.bringup import journal
@@ -138,15 +137,8 @@ def _copy(old: Path, new: Path) -> None:
     new.parent.mkdir(parents=True, exist_ok=True)
     for command in (["cp", "-a", "-T", str(old), str(new)], ["sync", "--file-system", str(new.parent)]):
         failure = f"{old} cannot be copied, so it was left in place"
-        external.run(command, None, name=failure, shorten=external.first_line, preexec_fn=_exit_with_parent)
-
-
-def _exit_with_parent() -> None:
-    """Make the kernel kill this child process when its parent exits.
-
-    Otherwise an orphaned copy process could corrupt the next command's copy.
-    """
-    linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL)
+        # An orphaned copy process could corrupt the next command's copy.
+        external.run(command, None, name=failure, shorten=external.first_line, preexec_fn=die_with_parent)
 
 
 def _delete(api: Api, volume: Object) -> None:

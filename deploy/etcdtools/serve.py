@@ -19,7 +19,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from componentbase import linux, tlsutil
+from componentbase import portable, tlsutil
 from componentbase.ports import Reservation
 from deploy import ROOT
 from etcdlite import defaults
@@ -146,7 +146,7 @@ def _running(package: str, flags: Mapping[str, str], folder: Path) -> Iterator[D
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,
-            preexec_fn=lambda: linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL),
+            preexec_fn=portable.die_with_parent,
         )
     try:
         yield Daemon(process, log)

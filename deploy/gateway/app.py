@@ -15,7 +15,7 @@ from pathlib import Path
 from apimachinery import objects as o
 from apimachinery.api import Service
 from apimachinery.objects import ObjectT
-from componentbase import accounts, filelock, flags, log, portguard, tasks, version
+from componentbase import accounts, daemon, filelock, flags, portguard, tasks, version
 from componentbase.backoff import Backoff
 from componentbase.http import server
 from deploy.gateway import online, plan, preloaded, prepare, proxy, pulls, resolver, substitutes
@@ -68,15 +68,12 @@ def declare_flags() -> flags.Flags:
     )
     declared.boolean("substitute-any-tag", False, "Also serve substitutes for tags of other versions.")
     declared.boolean("report-substitutes", False, "Record substitutes' events, if a kubelet is not ours.")
-    declared.integer("v", 0, "Log verbosity.", short="v")
     return declared
 
 
 def main(argv: Sequence[str]) -> int:
     """Run the gateway; return the exit status."""
-    values = declare_flags().parse(argv)
-    log.setup("gateway", values.v)
-    return tasks.run(lambda: run(values))
+    return daemon.main("gateway", declare_flags(), run, argv)
 
 
 async def run(values: flags.Values) -> None:

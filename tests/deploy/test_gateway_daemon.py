@@ -80,7 +80,7 @@ def flags(machine: PrivateMachine) -> Iterator[Values]:
     network.run(ROUTER_NETNS, [f"address add {each} dev lo" for each in (GATEWAY, WORKER, POD)])
     unit = plan.gateway(OPEN, {"https_proxy": "http://127.0.0.1:3128"})
     machine.write(unit.flags["kubeconfig"], json.dumps(KUBECONFIG))
-    yield app.declare_flags().parse([*unit.argv, "-v=1"])
+    yield app.declare_flags().parse(unit.argv)
     gc.collect()
 
 
