@@ -1,13 +1,14 @@
-"""Compresses large responses by Kubernetes' rule: gzip at its fastest level, above 128 KiB, if accepted.
+"""Compresses large responses by Kubernetes' rule: gzip at level 1, above 128 KiB, if accepted.
 
 Watches, logs and proxied connections are left alone, because their clients wait for each piece.
 """
 
 from __future__ import annotations
 
-import zlib
 from dataclasses import dataclass
 from typing import Final
+
+from isal import isal_zlib
 
 from apiserver.flowcontrol.flow import is_long_running
 from apiserver.request.message import STATE, App, Message, Receive, Request, Scope, Send
@@ -16,7 +17,7 @@ from componentbase.pacing import paced
 
 THRESHOLD: Final = 128 << 10  # bytes
 _PIECE: Final = 256 << 10  # bytes that are compressed at once
-_GZIP: Final = 16 + zlib.MAX_WBITS
+_GZIP: Final = 16 + isal_zlib.MAX_WBITS
 
 
 @dataclass(slots=True)
@@ -41,7 +42,7 @@ class _ResponseWriter:
         self._send = send
         self._start: Message | None = None
         self._held = b""
-        self._packer: zlib._Compress | None = None
+        self._packer: isal_zlib.Compress | None = None
 
     async def send(self, message: Message) -> None:
         if message["type"] == "http.response.start" and _may_be_compressed(message):
@@ -68,10 +69,10 @@ class _ResponseWriter:
         added = [(b"content-encoding", b"gzip"), (b"vary", b"Accept-Encoding")]
         await self._send({**start, "headers": kept + added})
         self._request.response_size = 0  # the metrics count the bytes that are sent
-        self._packer = zlib.compressobj(1, wbits=_GZIP)
+        self._packer = isal_zlib.compressobj(1, wbits=_GZIP)
         await self._pack(self._packer, body, more)
 
-    async def _pack(self, packer: zlib._Compress, body: bytes, more: bool) -> None:
+    async def _pack(self, packer: isal_zlib.Compress, body: bytes, more: bool) -> None:
         async for start in paced(range(0, len(body), _PIECE)):
             if packed := packer.compress(body[start : start + _PIECE]):
                 await self._send_packed(packed, more=True)
