@@ -14,7 +14,7 @@ from typing import Any
 from apimachinery import field
 from apimachinery.errors import Cause
 from apiserver.extensions.celvalues import Convert, converter
-from apiserver.extensions.declarations import declared
+from apiserver.extensions.declarations import has_type
 from apiserver.extensions.programs import compiled
 from apiserver.extensions.ratcheting import NEVER_RATCHETED, is_unchanged, old_items
 from apiserver.extensions.rules import field_path
@@ -102,7 +102,7 @@ def _node(schema: Schema, *, is_root: bool = False) -> Node | None:
     properties = {}
     for name, member in (schema.get("properties") or {}).items():
         node = _node(member)
-        if node is not None and declared(member) is not None:
+        if node is not None and has_type(member):
             properties[name] = node
     below = {
         name: _node(schema[name]) if isinstance(schema.get(name), Mapping) else None

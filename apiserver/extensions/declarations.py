@@ -78,6 +78,16 @@ def declared(schema: Schema, *, is_root: bool = False, name: str = "object") -> 
     return _SIMPLE.get(kind or "")
 
 
+def has_type(schema: Schema) -> bool:
+    """True if the schema has a declaration. An object's fields do not affect that, so they are skipped."""
+    return declared(_without_fields(schema)) is not None
+
+
+def _without_fields(schema: Schema) -> Schema:
+    below = (key for key in ("items", "additionalProperties") if isinstance(schema.get(key), Mapping))
+    return {**schema, "properties": {}, **{key: _without_fields(schema[key]) for key in below}}
+
+
 _SIMPLE = {
     "boolean": Declared(types.BOOL, 4),
     "integer": Declared(types.INT, 1),

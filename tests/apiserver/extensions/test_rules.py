@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import Object
-from apiserver.extensions import cel, celvalues, embedded, schemas
+from apiserver.extensions import cel, celvalues, declarations, embedded, schemas
 from componentbase import features
 from componentbase.cel import values
 
@@ -80,6 +80,25 @@ def test_a_field_may_be_named_like_a_word_of_the_language() -> None:
     rule = "self.namespace == 'a' && self.?namespace.hasValue() && has(self.__namespace__)"
     rules = cel.compile_rules(ruled(rule, PARENT))
     assert not list(rules.check({"namespace": "a"})) and list(rules.check({"namespace": "b"}))
+
+
+@pytest.mark.parametrize(
+    ("schema", "expected"),
+    [
+        ({"type": "object", "properties": {"a": {}}}, True),
+        ({"type": "array", "items": {"type": "object", "additionalProperties": PARENT}}, True),
+        ({"type": "array", "items": {"type": "object", "additionalProperties": {}}}, False),
+        ({"type": "object", "additionalProperties": True}, True),
+        ({"type": "array"}, False),
+        ({"properties": {"a": TEXT}}, False),
+    ],
+)
+def test_whether_a_schema_has_a_type_is_known_without_declaring_its_fields(
+    schema: Object, expected: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert (declarations.declared(schema) is not None) is expected
+    monkeypatch.setattr(declarations, "escape", lambda name: pytest.fail(f"{name} was declared"))
+    assert declarations.has_type(schema) is expected
 
 
 def test_all_rules_together_have_a_limit() -> None:
