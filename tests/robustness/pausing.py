@@ -25,4 +25,4 @@ def paused(pid: int) -> Fault:
                 linux.signal_process(descriptor, signal.SIGCONT)
             os.close(descriptor)
 
-    return Fault(f"pause of process {pid}", stop, resume)
+    return Fault(stop, resume)

@@ -106,4 +106,4 @@ def invalidated(
             write_files(root(), {path: ((pki / f"{files[path]}.pem").read_bytes(), 0o644) for path in paths})
         daemons.start_as_before(cluster, host, unit)
 
-    return Fault("certificate", apply, undo, lambda: not invalid())
+    return Fault(apply, undo, lambda: not invalid())

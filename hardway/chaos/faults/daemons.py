@@ -67,7 +67,7 @@ def start_as_before(cluster: Cluster, host: str, unit: str) -> None:
         cluster.host(host).resume_unit(unit)
 
 
-def _stopped(name: str, cluster: Cluster, targets: tuple[Target, ...], apply: Callable[[], None]) -> Fault:
+def _stopped(cluster: Cluster, targets: tuple[Target, ...], apply: Callable[[], None]) -> Fault:
     """Build a fault whose `apply` stops the units. Undoing it starts those that are still stopped."""
 
     def undo() -> None:
@@ -78,7 +78,7 @@ def _stopped(name: str, cluster: Cluster, targets: tuple[Target, ...], apply: Ca
         phases = (cluster.host(host).units()[unit].phase for host, unit in each_unit(cluster, targets))
         return all(phase in (Phase.RUNNING, Phase.WAITING) for phase in phases)
 
-    return Fault(name, apply, undo, is_repaired)
+    return Fault(apply, undo, is_repaired)
 
 
 def _is_paused(cluster: Cluster, host: str, unit: str) -> bool:
@@ -103,7 +103,7 @@ def killed(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, o
         for host, unit in each_unit(cluster, targets):  # signal all units first, then wait for each
             stop(cluster, host, unit, signal.SIGKILL)
 
-    return _stopped("kill", cluster, targets, apply)
+    return _stopped(cluster, targets, apply)
 
 
 def paused(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
@@ -128,7 +128,7 @@ def paused(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, o
     def is_repaired() -> bool:
         return not any(_is_paused(cluster, host, unit) for host, unit in each_unit(cluster, targets))
 
-    return Fault("pause", apply, undo, is_repaired)
+    return Fault(apply, undo, is_repaired)
 
 
 def restarted(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
@@ -138,4 +138,4 @@ def restarted(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str
         for host, unit in each_unit(cluster, targets):
             stop(cluster, host, unit)
 
-    return _stopped("restart", cluster, targets, apply)
+    return _stopped(cluster, targets, apply)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import shutil
 import signal
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
 from deploy.access.control import HostDown
@@ -95,7 +95,7 @@ def small(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, ob
         else:  # an interrupted command may have left the member stopped
             daemons.start_as_before(cluster, host, UNIT)
 
-    return Fault("small disk", apply, undo, is_repaired)
+    return Fault(apply, undo, is_repaired)
 
 
 def full(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
@@ -104,14 +104,12 @@ def full(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, obj
 
     def undo() -> None:
         if is_small(cluster, host):
-            filler = disk.full(data(cluster, host))
-            filler.adopt()
-            filler.undo()
+            (data(cluster, host) / disk.FILLER).unlink(missing_ok=True)
 
     def is_repaired() -> bool:
         return not (data(cluster, host) / disk.FILLER).exists()
 
-    return Fault("disk full", lambda: disk.full(data(cluster, host), leave=leave).apply(), undo, is_repaired)
+    return Fault(lambda: disk.full(data(cluster, host), leave=leave).apply(), undo, is_repaired)
 
 
 def watched(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
@@ -135,54 +133,40 @@ def watched(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, 
             daemons.stop(cluster, host, UNIT, signal.SIGKILL)
         daemons.start_if_up(cluster, host, UNIT)
 
-    return Fault("watched disk", apply, undo, lambda: not is_watched(cluster, host))
+    return Fault(apply, undo, lambda: not is_watched(cluster, host))
 
 
 def _rule(cluster: Cluster, host: str) -> Path:
     return cluster.root(host) / RULE.lstrip("/")
 
 
-def _rule_fault(cluster: Cluster, host: str, delay: float, *, fails: bool) -> Fault:
-    def make() -> Fault:
-        return (
-            fsync.failing_fsync(_rule(cluster, host))
-            if fails
-            else fsync.slow_fsync(_rule(cluster, host), delay)
-        )
+def _rule_fault(cluster: Cluster, targets: tuple[Target, ...], make: Callable[[Path], Fault]) -> Fault:
+    """Build a fault that puts an fsync rule on each target. `make` receives the path of the rule file."""
+    hosts = [target.host for target in targets]
+
+    def apply() -> None:
+        for host in hosts:
+            make(_rule(cluster, host)).apply()
 
     def undo() -> None:
-        if cluster.is_up(host):
-            rule = make()
-            rule.adopt()
-            rule.undo()
+        for host in filter(cluster.is_up, hosts):
+            _rule(cluster, host).unlink(missing_ok=True)
 
     def is_repaired() -> bool:
-        return not is_watched(cluster, host) or not _rule(cluster, host).exists()
+        return not any(is_watched(cluster, host) and _rule(cluster, host).exists() for host in hosts)
 
-    return Fault("fsync", lambda: make().apply(), undo, is_repaired)
+    return Fault(apply, undo, is_repaired)
 
 
 def slow(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
     """Build a fault that delays every fsync of the targeted etcd members."""
-    rules = [
-        _rule_fault(cluster, target.host, float(str(values["ms"])) / 1000, fails=False) for target in targets
-    ]
-
-    def apply() -> None:
-        for rule in rules:
-            rule.apply()
-
-    def undo() -> None:
-        for rule in rules:
-            rule.adopt()
-            rule.undo()
-
-    return Fault("fsync", apply, undo, lambda: all(rule.is_repaired() for rule in rules))
+    seconds = float(str(values["ms"])) / 1000
+    return _rule_fault(cluster, targets, lambda rule: fsync.slow_fsync(rule, seconds))
 
 
 def failing(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
     """Build a fault that makes every fsync of the etcd member fail."""
-    return _rule_fault(cluster, targets[0].host, 0.0, fails=True)
+    return _rule_fault(cluster, targets[:1], fsync.failing_fsync)
 
 
 def last_segment(directory: Path) -> Path:
@@ -214,7 +198,7 @@ def torn_wal(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str,
         with _stopped(cluster, host):
             tear_log(data(cluster, host))
 
-    return Fault("torn log", apply, lambda: daemons.start_as_before(cluster, host, UNIT))
+    return Fault(apply, lambda: daemons.start_as_before(cluster, host, UNIT))
 
 
 def _damaged_segment(directory: Path, original: Path) -> Path | None:
@@ -266,4 +250,4 @@ def corrupt_wal(
         kept.unlink(missing_ok=True)
         daemons.start_as_before(cluster, host, UNIT)
 
-    return Fault("corrupt log", apply, undo, lambda: not damaged())
+    return Fault(apply, undo, lambda: not damaged())

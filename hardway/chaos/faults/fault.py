@@ -8,7 +8,6 @@ from __future__ import annotations
 import contextlib
 import enum
 from collections.abc import Callable, Sequence
-from types import TracebackType
 from typing import Any
 
 from deploy import ExpectedError
@@ -49,12 +48,10 @@ class Fault:
 
     def __init__(
         self,
-        name: str,
         apply: Callable[[], None],
         undo: Callable[[], None],
         is_repaired: Callable[[], bool] = lambda: False,
     ) -> None:
-        self.name = name
         self.is_repaired = is_repaired
         self._apply = apply
         self._undo = undo
@@ -91,13 +88,8 @@ class Fault:
         self.apply()
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, where: TracebackType | None
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         self.undo()
-
-    def __repr__(self) -> str:
-        return f"<Fault {self.name}>"
 
 
 def run_program(command: Sequence[str], timeout: float, name: str, **options: Any) -> str:

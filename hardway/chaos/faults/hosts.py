@@ -37,14 +37,14 @@ def powered_off(
         for pid in pids:
             process.kill(pid)  # waits until the process has exited
 
-    return Fault("power off", apply, lambda: power_on(cluster, hosts), lambda: all(map(cluster.is_up, hosts)))
+    return Fault(apply, lambda: power_on(cluster, hosts), lambda: all(map(cluster.is_up, hosts)))
 
 
 def powered_on(
     cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str
 ) -> Fault:
     """Build a one-shot fault that starts the targeted hosts if they are down."""
-    return Fault("power on", lambda: power_on(cluster, [target.host for target in targets]), lambda: None)
+    return Fault(lambda: power_on(cluster, [target.host for target in targets]), lambda: None)
 
 
 def power_on(cluster: Cluster, hosts: Sequence[str]) -> None:
@@ -113,4 +113,4 @@ def clock(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, ob
                 daemons.stop(cluster, host, unit)
             daemons.start_as_before(cluster, host, unit)
 
-    return Fault("clock", apply, undo, is_repaired)
+    return Fault(apply, undo, is_repaired)

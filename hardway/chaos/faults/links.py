@@ -102,12 +102,10 @@ def partitioned(
             _place(cluster, host), peers=peers, invert=invert, ports=ports, direction=direction, table=table
         )
 
-    return _tables("partition", cluster, side, key, cut)
+    return _tables(cluster, side, key, cut)
 
 
-def _tables(
-    name: str, cluster: Cluster, hosts: Sequence[str], key: str, make: Callable[[str, str], Fault]
-) -> Fault:
+def _tables(cluster: Cluster, hosts: Sequence[str], key: str, make: Callable[[str, str], Fault]) -> Fault:
     """Build a fault that installs an nftables table on each host.
 
     Undoing it needs only the table's name, because the peers may be gone by then.
@@ -125,7 +123,7 @@ def _tables(
     def is_repaired() -> bool:
         return not any(network.has_table(_place(cluster, host), table) for host in hosts)
 
-    return Fault(name, apply, undo, is_repaired)
+    return Fault(apply, undo, is_repaired)
 
 
 def delayed(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
@@ -142,7 +140,7 @@ def lossy(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, ob
         peers, invert = _peers(cluster, [host], wanted)
         return network.lossy(_place(cluster, host), percent, peers=peers, invert=invert, table=table)
 
-    return _tables("loss", cluster, [targets[0].host], key, drop)
+    return _tables(cluster, [targets[0].host], key, drop)
 
 
 def throttled(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:

@@ -57,7 +57,7 @@ def _stacked(
             settings: Settings = json.loads(record.read_text())
             change(file, {other: value for other, value in settings.items() if other != key})
 
-    return Fault(name, apply, undo, lambda: not record.exists())  # the record does not survive a reboot
+    return Fault(apply, undo, lambda: not record.exists())  # the record does not survive a reboot
 
 
 def starved(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:

@@ -155,7 +155,7 @@ def replaced(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str,
     if len(cluster.hosts("controller")) == 1:
         raise FaultError("replace-member: this is the only etcd member, so no other member has the data")
     replacement = _Replacement(cluster, targets[0].host, key)
-    return Fault("replace member", replacement.apply, replacement.undo)
+    return Fault(replacement.apply, replacement.undo)
 
 
 def _empty(directory: Path) -> None:

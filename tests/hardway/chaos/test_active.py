@@ -46,7 +46,7 @@ def done(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[str]]:
                     raise FaultError("no such luck")
                 said.append(f"+{name} {where}")
 
-            return Fault(name, apply, lambda: said.append(f"-{name} {where}"))
+            return Fault(apply, lambda: said.append(f"-{name} {where}"))
 
         return make
 
@@ -132,7 +132,7 @@ def test_on_one_daemon_the_newest_is_undone_first(cluster: Cluster, done: list[s
 
 def define(name: str, apply: Callable[[], object] = list, undo: Callable[[], object] = list) -> None:
     """Change one of the faults that `done` has faked."""
-    catalogue.FAULTS[name] = replace(catalogue.FAULTS[name], build=lambda *_: Fault(name, apply, undo))
+    catalogue.FAULTS[name] = replace(catalogue.FAULTS[name], build=lambda *_: Fault(apply, undo))
 
 
 @pytest.mark.parametrize(("fault", "target"), [("partition", "controller-1"), ("kill", "controller-1/etcd")])

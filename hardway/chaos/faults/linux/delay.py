@@ -83,7 +83,7 @@ def delayed(
     def is_repaired() -> bool:
         return not any(name in line for line in _mangle_table(namespace))
 
-    return Fault(f"delay of {milliseconds:g} ms at {namespace} {device}", apply, undo, is_repaired)
+    return Fault(apply, undo, is_repaired)
 
 
 def _mangle_table(namespace: str | Path) -> list[str]:

@@ -33,7 +33,7 @@ def full(directory: str | Path, *, leave: int = 0) -> Fault:
             if leave:
                 file.truncate(max(0, file.seek(0, os.SEEK_END) - leave))
 
-    return Fault(f"full disk {directory}", apply, lambda: filler.unlink(missing_ok=True))
+    return Fault(apply, lambda: filler.unlink(missing_ok=True))
 
 
 def _fill(descriptor: int) -> None:
@@ -100,7 +100,7 @@ def small_disk(directory: str, megabytes: int, *, pid: int) -> Fault:
         if Path(f"/proc/{pid}").exists():
             inside(_MOVE_BACK)
 
-    return Fault(f"small disk of {megabytes} MiB at {directory}", apply, undo)
+    return Fault(apply, undo)
 
 
 def flip_byte(file: str | Path, offset: int, *, mask: int = 0xFF) -> None:

@@ -75,23 +75,23 @@ def read_rule(path: str | Path) -> Rule:
         return Rule()
 
 
-def _rule_fault(name: str, path: str | Path, rule: dict[str, float | int]) -> Fault:
+def _rule_fault(path: str | Path, rule: dict[str, float | int]) -> Fault:
     target = Path(path)
 
     def apply() -> None:
         atomicfile.write(target, json.dumps(rule).encode(), durable=False)
 
-    return Fault(name, apply, lambda: target.unlink(missing_ok=True))
+    return Fault(apply, lambda: target.unlink(missing_ok=True))
 
 
 def slow_fsync(rule: str | Path, seconds: float) -> Fault:
     """Build a fault that delays every fsync of the program that uses this rule file by `seconds`."""
-    return _rule_fault(f"fsync slower by {seconds:g} s ({rule})", rule, {"delay": seconds})
+    return _rule_fault(rule, {"delay": seconds})
 
 
 def failing_fsync(rule: str | Path, error: int = errno.EIO) -> Fault:
     """Build a fault that fails every fsync of the program that uses this rule file with the errno `error`."""
-    return _rule_fault(f"fsync fails with {errno.errorcode[error]} ({rule})", rule, {"error": error})
+    return _rule_fault(rule, {"error": error})
 
 
 def command(rule: str | Path, argv: Sequence[str]) -> list[str]:

@@ -83,10 +83,7 @@ def partitioned(
     Loopback traffic is never dropped, but packets forwarded for pods are. `table` is the name of the nftables
     table, with which another process can rebuild the fault and undo it.
     """
-    rules = _rules(peers, ports, direction, "drop", invert=invert)
-    return _filtered(
-        f"partition ({direction}) of {namespace} from {_format_peers(peers, ports)}", namespace, rules, table
-    )
+    return _filtered(namespace, _rules(peers, ports, direction, "drop", invert=invert), table)
 
 
 def lossy(
@@ -95,7 +92,6 @@ def lossy(
     *,
     peers: Iterable[str] | None = None,
     invert: bool = False,
-    ports: Iterable[int] = (),
     direction: Direction = "both",
     table: str | None = None,
 ) -> Fault:
@@ -106,13 +102,7 @@ def lossy(
     if not 0 < percent < 100:
         raise ValueError(f"percent must be between 0 and 100, not {percent}")
     verdict = f"numgen random mod 10000 < {round(percent * 100)} drop"
-    rules = _rules(peers, ports, direction, verdict, invert=invert)
-    return _filtered(
-        f"loss of {percent:g} % ({direction}) of {namespace} with {_format_peers(peers, ports)}",
-        namespace,
-        rules,
-        table,
-    )
+    return _filtered(namespace, _rules(peers, (), direction, verdict, invert=invert), table)
 
 
 def throttled(namespace: str | Path, kilobits: int, *, device: str = "eth0") -> Fault:
@@ -137,15 +127,7 @@ def throttled(namespace: str | Path, kilobits: int, *, device: str = "eth0") -> 
         if not had_limit and Path(namespace).exists() and has_limit():
             run_inside(namespace, "tc", "qdisc", "del", "dev", device, "root")
 
-    return Fault(
-        f"throttle of {namespace} {device} to {kilobits} kbit/s", apply, undo, lambda: not has_limit()
-    )
-
-
-def _format_peers(peers: Iterable[str] | None, ports: Iterable[int]) -> str:
-    who = "everyone" if peers is None else ", ".join(peers)
-    said = ", ".join(str(port) for port in ports)
-    return f"{who} port {said}" if said else who
+    return Fault(apply, undo, lambda: not has_limit())
 
 
 def _rules(
@@ -192,7 +174,7 @@ def ruleset(table: str, rules: dict[str, list[str]]) -> str:
     return f"table inet {table} {{\n" + "".join(chains) + "}\n"
 
 
-def _filtered(name: str, namespace: Place, rules: dict[str, list[str]], table: str | None) -> Fault:
+def _filtered(namespace: Place, rules: dict[str, list[str]], table: str | None) -> Fault:
     table = table or f"fault_{os.getpid()}_{next(_numbers)}"
     if isinstance(namespace, ClusterHost) and namespace.ssh_port:
         rules["input"].insert(0, f"tcp dport {namespace.ssh_port} accept")
@@ -201,7 +183,7 @@ def _filtered(name: str, namespace: Place, rules: dict[str, list[str]], table: s
     def apply() -> None:
         run_inside(namespace, "nft", "-f", "-", feed=ruleset(table, rules))
 
-    return Fault(name, apply, lambda: delete_table(namespace, table))
+    return Fault(apply, lambda: delete_table(namespace, table))
 
 
 def has_table(namespace: Place, table: str, family: str = "inet") -> bool:

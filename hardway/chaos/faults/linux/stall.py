@@ -90,4 +90,4 @@ def stalled(namespace: str | Path, find: Callable[[], Collection[Connection]], t
     def undo() -> None:
         network.delete_table(namespace, table)
 
-    return Fault(f"stall in {namespace}", apply, undo, lambda: not network.has_table(namespace, table))
+    return Fault(apply, undo, lambda: not network.has_table(namespace, table))

@@ -162,7 +162,7 @@ def test_half_applied_is_undone() -> None:
         done.append("half")
         raise OSError("no")
 
-    fault = Fault("bad", fail, lambda: done.append("undone"))
+    fault = Fault(fail, lambda: done.append("undone"))
     with pytest.raises(OSError, match="no"):
         fault.apply()
     assert done == ["half", "undone"]
