@@ -142,7 +142,7 @@ def _open_files() -> int:
 async def _print_memory(hours: int, cluster: SimulatedCluster) -> int:
     """Returns the exit code."""
     exits: list[Exit] = []
-    cluster.on_exit(exits.append)
+    cluster.observe(Exit, exits.append)
     print("| hour | Python's memory blocks | MiB | open files | daemons that exited |")
     print("| ---: | ---: | ---: | ---: | ---: |")
     judges = Judges(cluster)

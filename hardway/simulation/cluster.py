@@ -42,8 +42,7 @@ from etcdlite.client import EtcdClient
 from etcdlite.server.server import EtcdServer
 from hardway.chaos.cluster import ELECTED
 from hardway.chaos.targets import View
-from hardway.simulation.changes import Change
-from hardway.simulation.commits import Commits, Diverged, Restored
+from hardway.simulation.commits import Commits
 from hardway.simulation.daemons import Flags, Installation, make_topology
 from hardway.simulation.machine import patches, taps
 from hardway.simulation.machine.disk import Disk
@@ -52,7 +51,7 @@ from hardway.simulation.node import Hardware
 from hardway.simulation.runtime import Container
 from hardway.simulation.storage import sidecars
 from hardway.simulation.storage.disks import Call
-from hardway.simulation.storage.driver import Failure, Judgement, SimulatedDriver
+from hardway.simulation.storage.driver import Failure, SimulatedDriver
 from hardway.simulation.storage.objects import NODE_LABEL, SIDECARS, csi_driver
 from hardway.simulation.supervisor import Exit, Supervised
 from kubeclient.http1.message import ConnectionFailed
@@ -137,7 +136,7 @@ class SimulatedCluster:
         self.pki = layout.generate(machine.folder, topology.cluster_names())
         self.kubeconfig = self.pki.path("admin-inside.kubeconfig")
         self._admin = from_kubeconfig(self.kubeconfig)
-        self._observers: dict[type, list[Callable[[Any], None]]] = defaultdict(list)
+        self._observers: dict[type, list[Callable[[Any], object]]] = defaultdict(list)
         encryption = encryptionconfig.load(str(self.pki.path("encryption-config.yaml")))
         self.commits = Commits(machine, encryption.of("secrets"), self._report)
         self._lease_holders: dict[str, str] = {}
@@ -171,25 +170,25 @@ class SimulatedCluster:
 
     def run(self, main: Callable[[SimulatedCluster], Awaitable[T]]) -> T:
         async def boot_and_run() -> T:
-            self.on_exit(_fail_boot)
+            self.observe(Exit, _fail_boot)
             async with tasks.deadline(BOOT_SECONDS, "the start of the cluster"):
                 await self._boot()
             self._observers[Exit].remove(_fail_boot)
             return await main(self)
 
         chance = self.random("failing writes")
-        with (
-            patches.observed(_LogHandler(self._report_log), self._report_request),
-            taps.instances_listed(self.machine, Reflector),
-            taps.instances_listed(self.machine, Cacher),
-            patches.compaction_limited(lambda: self.compaction_limit()),
-            taps.writes_followed(self.commits),
-            patches.writes_failing(lambda: chance.random() < self._share_of_failing_writes),
-            patches.driver_connected(
+        with patches.Patcher() as patcher:
+            patches.observe(patcher, _LogHandler(self._report_log), self._report_request)
+            taps.list_instances(patcher, self.machine, Reflector)
+            taps.list_instances(patcher, self.machine, Cacher)
+            patches.limit_compaction(patcher, lambda: self.compaction_limit())
+            taps.follow_writes(patcher, self.commits)
+            patches.fail_writes(patcher, lambda: chance.random() < self._share_of_failing_writes)
+            patches.connect_driver(
+                patcher,
                 lambda: self.storage.channel(self.machine.current.host.name),
                 lambda: self.storage.mount_points(self.machine.current.host.name),
-            ),
-        ):
+            )
             return self.machine.run(boot_and_run)
 
     async def _boot(self) -> None:
@@ -419,33 +418,13 @@ class SimulatedCluster:
         """Return a hash of every byte that any process has received so far, including the arrival times."""
         return self.network.history.hexdigest()[:16]
 
-    def on_log(self, callback: Callable[[LogEntry], None]) -> None:
-        self._observers[LogEntry].append(callback)
+    def observe(self, kind: type[T], callback: Callable[[T], object]) -> None:
+        """Call `callback` once for each event of a kind.
 
-    def on_exit(self, callback: Callable[[Exit], None]) -> None:
-        self._observers[Exit].append(callback)
-
-    def on_request(self, callback: Callable[[ApiRequest], None]) -> None:
-        self._observers[ApiRequest].append(callback)
-
-    def on_commit(self, callback: Callable[[Change], None]) -> None:
-        """Register a callback that is called once for each committed change to an API object.
-
-        During the call, `commits.objects` already includes the change.
+        The kinds are LogEntry, Exit, ApiRequest, Change, Restored, Diverged, and the CSI driver's Call and
+        Judgement. During the call for a Change, `commits.objects` already includes it.
         """
-        self._observers[Change].append(callback)
-
-    def on_csi_call(self, callback: Callable[[Call], None]) -> None:
-        self._observers[Call].append(callback)
-
-    def on_csi_judgement(self, callback: Callable[[Judgement], None]) -> None:
-        self._observers[Judgement].append(callback)
-
-    def on_restore(self, callback: Callable[[Restored], None]) -> None:
-        self._observers[Restored].append(callback)
-
-    def on_divergence(self, callback: Callable[[Diverged], None]) -> None:
-        self._observers[Diverged].append(callback)
+        self._observers[kind].append(callback)
 
     def _report(self, event: object) -> None:
         for callback in self._observers[type(event)]:

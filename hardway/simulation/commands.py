@@ -121,9 +121,7 @@ def _run_until(plan: Plan, seconds: float, folder: Path) -> frozen.FrozenStore:
     file = folder / "store"
     stop = runner.Stop(seconds, lambda store: file.write_bytes(pickle.dumps(store)))
     with debugger.on_terminal():
-        worker = workers.Worker(plan, lambda: runner.run_plan(plan, Path(os.devnull), print, stop))
-        with contextlib.closing(worker):
-            run = worker.result()
+        run = workers.run(plan, lambda: runner.run_plan(plan, Path(os.devnull), print, stop))
     if not file.exists():
         raise ValueError(f"chaos: the run failed before the --stop-at time: {run.broken}")
     store: frozen.FrozenStore = pickle.loads(file.read_bytes())
@@ -144,8 +142,7 @@ def _run_scenarios(arguments: argparse.Namespace) -> int:
         plan = next(plan for plan in plans if plan.scenario is scenario)
         log = _log_file(report, scenario.name)
         print(f"logs: {log}")
-        with contextlib.closing(workers.Worker(plan, lambda: runner.run_plan(plan, log, say))) as worker:
-            run = worker.result()
+        run = workers.run(plan, lambda: runner.run_plan(plan, log, say))
         _note_log(run, log)
         return run
 

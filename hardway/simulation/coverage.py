@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 
 from etcdlite.raft import messages as m
 from etcdlite.raft.log import Log
@@ -14,9 +14,11 @@ from etcdlite.raft.types import Role
 from hardway.chaos.scenarios.schema import Moment
 from hardway.simulation import detection
 from hardway.simulation.changes import Change
-from hardway.simulation.cluster import ApiRequest, SimulatedCluster
+from hardway.simulation.cluster import ApiRequest, LogEntry, SimulatedCluster
+from hardway.simulation.commits import Restored
 from hardway.simulation.judges.history import History
 from hardway.simulation.machine import taps
+from hardway.simulation.machine.patches import Patcher
 from hardway.simulation.situations import Situation
 from hardway.simulation.storage.disks import Call
 from hardway.simulation.user.actions import Action
@@ -34,20 +36,16 @@ class Coverage:
         self._member_ids: dict[str, int] = {}  # by host
         self._last_won: tuple[int, int] | None = None  # the member and the term
 
-    @contextlib.contextmanager
-    def counting(self) -> Iterator[None]:
+    def start_counting(self, patcher: Patcher) -> None:
         cluster = self._cluster
-        cluster.on_commit(self._on_commit)
-        cluster.on_csi_call(self._on_csi_call)
-        cluster.on_log(lambda entry: self._note(detection.in_log_message(str(entry.record.msg))))
-        cluster.on_restore(lambda _: self._note([Situation.RESTORE]))
-        cluster.on_restore(lambda _: self._member_ids.clear())
-        cluster.on_request(self._on_request)
-        with (
-            taps.results_observed(RawNode, "step", self._on_message),
-            taps.results_observed(Log, "_truncate_from", lambda *_: self._note([Situation.TRUNCATION])),
-        ):
-            yield
+        cluster.observe(Change, self._on_commit)
+        cluster.observe(Call, self._on_csi_call)
+        cluster.observe(LogEntry, lambda entry: self._note(detection.in_log_message(str(entry.record.msg))))
+        cluster.observe(Restored, lambda _: self._note([Situation.RESTORE]))
+        cluster.observe(Restored, lambda _: self._member_ids.clear())
+        cluster.observe(ApiRequest, self._on_request)
+        taps.observe_results(patcher, RawNode, "step", self._on_message)
+        taps.observe_results(patcher, Log, "_truncate_from", lambda *_: self._note([Situation.TRUNCATION]))
 
     async def wait_for(self, moment: Moment) -> None:
         with contextlib.suppress(TimeoutError):

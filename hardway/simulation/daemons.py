@@ -36,8 +36,8 @@ UNITS: Final = {
     "worker": ("kubelet", "kubeproxy"),
     "balancer": ("haproxy",),
 }
-# There is no cloud provider. The audit log is off because it would only fill the real disk, and `on_request`
-# reports the same requests.
+# There is no cloud provider. The audit log is off because it would only fill the real disk, and observers
+# get the same requests.
 _OTHER_FLAGS: Final[Mapping[str, Flags]] = {
     "apiserver": {"audit-log-path": None, "audit-policy-file": None},
     "controllers": {"cloud-provider": None},

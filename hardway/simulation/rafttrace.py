@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import deque
+from functools import partial
 
 from etcdlite.raft import election
 from etcdlite.raft import messages as m
@@ -18,6 +19,8 @@ from hardway.chaos.checks.elections import (
     RaftStep,
 )
 from hardway.simulation.cluster import SimulatedCluster
+from hardway.simulation.machine import taps
+from hardway.simulation.machine.patches import Patcher
 
 MAX_STEPS_BEFORE_WIN = 60
 STEPS_BEFORE_CAMPAIGN = 6
@@ -58,6 +61,13 @@ class RaftTrace:
     @property
     def elections(self) -> list[Election]:
         return sorted([*self._failed, *self._won], key=lambda each: each.at)
+
+    def start_observing(self, patcher: Patcher) -> None:
+        def note(method: str, node: RawNode, _: object, argument: object = None, *others: object) -> None:
+            self.note_input(node, method, argument)
+
+        for method in INPUTS:
+            taps.observe_results(patcher, RawNode, method, partial(note, method))
 
     def note_input(self, node: RawNode, method: str, argument: object) -> None:
         """Record that the current process has called one of the Raft methods in INPUTS."""

@@ -17,6 +17,7 @@ from componentbase.virtualtime import EPOCH
 from hardway.chaos.checks.journal import Journal, LogLine, UserAction, Write
 from hardway.simulation.changes import Change
 from hardway.simulation.cluster import LogEntry, SimulatedCluster
+from hardway.simulation.commits import Restored
 from hardway.simulation.frozen import FrozenStore
 from hardway.simulation.supervisor import Exit
 from hardway.simulation.user.actions import Action
@@ -26,9 +27,11 @@ class Recorder:
     def __init__(self, cluster: SimulatedCluster) -> None:
         self.journal = Journal({o.uid(obj): obj for obj in cluster.commits.objects.values()})
         self._cluster = cluster
-        cluster.on_commit(self._note_change)
-        cluster.on_exit(self._note_exit)
-        cluster.on_restore(lambda restored: self.note(f"etcd was restored at revision {restored.revision}"))
+        cluster.observe(Change, self._note_change)
+        cluster.observe(Exit, self._note_exit)
+        cluster.observe(
+            Restored, lambda restored: self.note(f"etcd was restored at revision {restored.revision}")
+        )
 
     def note(self, text: str) -> None:
         self.journal.notes.append((time.monotonic(), text))

@@ -103,8 +103,10 @@ class _Simulation:
         )
 
     async def run(self) -> Run:
-        self._cluster.on_log(self._write_log)
-        with patches.raft_observed(rafttrace.INPUTS, self._trace.note_input), self._coverage.counting():
+        self._cluster.observe(LogEntry, self._write_log)
+        with patches.Patcher() as patcher:
+            self._trace.start_observing(patcher)
+            self._coverage.start_counting(patcher)
             # The machine owns these tasks, and cancels them along with all others when this method returns.
             self._cluster.machine.user.start(self._webhook.run)
             work = asyncio.get_running_loop().create_task(self._work(), name="plan")

@@ -6,6 +6,7 @@ use it. Only the parent reacts to Ctrl-C, by killing its workers and removing th
 
 from __future__ import annotations
 
+import contextlib
 import os
 import signal
 import sys
@@ -74,6 +75,12 @@ class Worker:
             self._wait()
         self.pipe.close()
         self._folder.cleanup()
+
+
+def run(plan: Plan, work: Callable[[], Run]) -> Run:
+    """Call `work` in a worker, and wait for its record."""
+    with contextlib.closing(Worker(plan, work)) as worker:
+        return worker.result()
 
 
 def _describe_exit(code: int) -> str:

@@ -6,7 +6,6 @@ too short to trigger log compaction, so the Raft exercises first run the standal
 
 from __future__ import annotations
 
-import contextlib
 import shutil
 import tempfile
 from pathlib import Path
@@ -82,9 +81,7 @@ def find_problem(exercise: Exercise) -> str | None:
     plan = _story(exercise)
     log = Path(tempfile.mkdtemp(prefix="hardway-simulation-"), "daemons.log")
     with debugger.on_terminal():
-        worker = workers.Worker(plan, lambda: runner.run_plan(plan, log, say=lambda line: None))
-        with contextlib.closing(worker):
-            run = worker.result()
+        run = workers.run(plan, lambda: runner.run_plan(plan, log, say=lambda line: None))
     broken = next((result for result in expectations.decide(run).results if not result.holds), None)
     if broken is None:
         shutil.rmtree(log.parent)

@@ -233,14 +233,13 @@ class ApiClients:
         while True:
             await asyncio.sleep(IDLE_INTERVAL if is_idle() else INTERVAL)
             server, query = self._pick_server(), self._random.choice(QUERIES)
-            with contextlib.suppress(*FAILURES):
-                async with asyncio.timeout(WATCH_SECONDS):
-                    if self._history.restored_at > 0:
-                        await self._list(server, query)  # make sure the server has noticed the restore
-                    await self._random.choice((self._list_at_version, self._list_by_watch))(server, query)
-                    with contextlib.suppress(errors.StatusError):
-                        await self._watch_from_the_edge(server, query)
-                    await self._list(server, query, limit=4, pause=self._random.choice((0.5, 2.0, 12.0)))
+            async with _attempt(WATCH_SECONDS):
+                if self._history.restored_at > 0:
+                    await self._list(server, query)  # make sure the server has noticed the restore
+                await self._random.choice((self._list_at_version, self._list_by_watch))(server, query)
+                with contextlib.suppress(errors.StatusError):
+                    await self._watch_from_the_edge(server, query)
+                await self._list(server, query, limit=4, pause=self._random.choice((0.5, 2.0, 12.0)))
 
     async def _list_at_version(self, server: str, query: Query) -> None:
         floor = max(self._floor - self._random.choice((0, 0, 5, 50)), self._history.oldest_revision)

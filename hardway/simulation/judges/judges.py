@@ -18,7 +18,7 @@ from pathlib import Path
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from apiserver.storage.cacher import Cacher
-from componentbase.tasks import Exit
+from componentbase import tasks
 from etcdlite.client import EtcdClient, EtcdError
 from etcdlite.raft.node import RawNode, Ready
 from etcdlite.raft.types import NodeId
@@ -27,7 +27,7 @@ from hardway.chaos.checks.etcd.violation import Violation
 from hardway.chaos.load.api import FAILURES
 from hardway.simulation.changes import Change
 from hardway.simulation.cluster import ApiRequest, LogEntry, SimulatedCluster
-from hardway.simulation.commits import Diverged
+from hardway.simulation.commits import Diverged, Restored
 from hardway.simulation.judges import delays, informers, restart
 from hardway.simulation.judges.apiclients import IDLE_INTERVAL, ApiClients
 from hardway.simulation.judges.etcdclients import EtcdClients
@@ -41,7 +41,11 @@ from hardway.simulation.judges.rules.lifecycle import is_custom
 from hardway.simulation.judges.storage import StorageJudge
 from hardway.simulation.judges.verdicts import Verdicts
 from hardway.simulation.machine import taps
+from hardway.simulation.machine.patches import Patcher
 from hardway.simulation.machine.processes import Process
+from hardway.simulation.storage.disks import Call
+from hardway.simulation.storage.driver import Judgement
+from hardway.simulation.supervisor import Exit
 from hardway.simulation.user import manifests
 from hardway.simulation.user.actions import RESOURCES
 from kubeclient.reflector import Reflector, Selection
@@ -56,7 +60,7 @@ CONVERGENCE_TIMEOUT = 400.0  # seconds; ends the wait if constant changes keep e
 MAX_REPEATS = 150  # per request in STATE_INTERVAL; more indicate a loop without back-off
 MAX_VIOLATIONS = 20
 CALM = 40.0  # seconds after a fault by which etcd has certainly elected a leader again
-EXPECTED_ERRORS = (Exit, OSError, EtcdError, *FAILURES)
+EXPECTED_ERRORS = (tasks.Exit, OSError, EtcdError, *FAILURES)
 """The exceptions that faults can cause. Any other exception that a daemon logs or exits with is a bug."""
 _KINDS = {resource.resource: kind for kind, resource in RESOURCES.items()}
 
@@ -101,21 +105,22 @@ class Judges:
     async def watching(self) -> AsyncIterator[None]:
         """Check everything that happens in the cluster while the block runs."""
         cluster = self._cluster
-        cluster.on_log(self._on_log)
-        cluster.on_exit(lambda exited: self._on_exception(f"{exited.host}/{exited.unit}", exited.error))
-        cluster.on_request(self._on_request)
-        cluster.on_commit(self._on_commit)
-        cluster.on_restore(lambda _: self._on_restore())
-        cluster.on_divergence(self._on_divergence)
-        cluster.on_csi_call(self._storage.judge_unmount)
-        cluster.on_csi_judgement(self._storage.note_judgement)
+        cluster.observe(LogEntry, self._on_log)
+        cluster.observe(Exit, lambda exited: self._on_exception(f"{exited.host}/{exited.unit}", exited.error))
+        cluster.observe(ApiRequest, self._on_request)
+        cluster.observe(Change, self._on_commit)
+        cluster.observe(Restored, lambda _: self._on_restore())
+        cluster.observe(Diverged, self._on_divergence)
+        cluster.observe(Call, self._storage.judge_unmount)
+        cluster.observe(Judgement, self._storage.note_judgement)
         async with contextlib.AsyncExitStack() as stack:
             for host in cluster.hosts("controller"):
                 self._members[host] = await stack.enter_async_context(cluster.etcd_client([host]))
                 self._servers[host] = await stack.enter_async_context(cluster.client(host))
-            stack.enter_context(taps.results_observed(RawNode, "ready", self._on_ready))
-            stack.enter_context(taps.results_observed(RawNode, "read_index", self._on_read))
-            stack.enter_context(taps.results_observed(RawNode, "lease_read_index", self._on_lease_read))
+            patcher = stack.enter_context(Patcher())
+            taps.observe_results(patcher, RawNode, "ready", self._on_ready)
+            taps.observe_results(patcher, RawNode, "read_index", self._on_read)
+            taps.observe_results(patcher, RawNode, "lease_read_index", self._on_lease_read)
             self._tasks = await stack.enter_async_context(asyncio.TaskGroup())
             self._begin()
             try:

@@ -49,7 +49,6 @@ from componentbase import (
     virtualtime,
 )
 from etcdlite.client import EtcdClient, Unavailable
-from etcdlite.raft.node import RawNode
 from hardway.simulation.machine import internals
 from hardway.simulation.machine.files import Database
 from hardway.simulation.machine.processes import Machine, Process
@@ -430,8 +429,7 @@ def _guard(patcher: Patcher, machine: Machine) -> None:
     patcher.callback(signal.setitimer, signal.ITIMER_VIRTUAL, 0)
 
 
-@contextlib.contextmanager
-def observed(logs: logging.Handler, on_request: Callable[[Request], None]) -> Iterator[None]:
+def observe(patcher: Patcher, logs: logging.Handler, on_request: Callable[[Request], None]) -> None:
     """Send every log record to `logs`, and call `on_request` whenever an API server finishes a request."""
     record = RequestMetrics.record
 
@@ -439,16 +437,13 @@ def observed(logs: logging.Handler, on_request: Callable[[Request], None]) -> It
         record(metrics, request, *durations)
         on_request(request)
 
-    with Patcher() as patcher:
-        patcher.set(RequestMetrics, "record", record_and_report)
-        patcher.set(logging.root, "handlers", [logs])
-        patcher.callback(logging.root.setLevel, logging.root.level)
-        log.set_verbosity(0)
-        yield
+    patcher.set(RequestMetrics, "record", record_and_report)
+    patcher.set(logging.root, "handlers", [logs])
+    patcher.callback(logging.root.setLevel, logging.root.level)
+    log.set_verbosity(0)
 
 
-@contextlib.contextmanager
-def writes_failing(must_fail: Callable[[], bool]) -> Iterator[None]:
+def fail_writes(patcher: Patcher, must_fail: Callable[[], bool]) -> None:
     """Make an API server's write fail as if etcd were unavailable whenever `must_fail` returns True."""
     swap = EtcdClient.swap
 
@@ -457,9 +452,7 @@ def writes_failing(must_fail: Callable[[], bool]) -> Iterator[None]:
             raise Unavailable("the fail-writes fault rejected this write")
         return swap(*arguments, **options)
 
-    with Patcher() as patcher:
-        patcher.set(EtcdClient, "swap", swap_or_fail)
-        yield
+    patcher.set(EtcdClient, "swap", swap_or_fail)
 
 
 class _MountTable:
@@ -474,41 +467,16 @@ class _MountTable:
         return os.fsencode("".join(lines))
 
 
-@contextlib.contextmanager
-def driver_connected(
-    channel: Callable[[], object], mount_points: Callable[[], Iterable[str]]
-) -> Iterator[None]:
+def connect_driver(
+    patcher: Patcher, channel: Callable[[], object], mount_points: Callable[[], Iterable[str]]
+) -> None:
     """Route every gRPC channel to the simulated CSI driver, and show only its mounts in the mount table."""
-    with Patcher() as patcher:
-        patcher.set(grpcio, "_keep_running", lambda: None)
-        patcher.set(grpc.aio, "insecure_channel", lambda *_, **__: channel())
-        patcher.set(mountinfo, "MOUNTS", _MountTable(mount_points))
-        yield
+    patcher.set(grpcio, "_keep_running", lambda: None)
+    patcher.set(grpc.aio, "insecure_channel", lambda *_, **__: channel())
+    patcher.set(mountinfo, "MOUNTS", _MountTable(mount_points))
 
 
-@contextlib.contextmanager
-def compaction_limited(limit: Callable[[], float]) -> Iterator[None]:
+def limit_compaction(patcher: Patcher, limit: Callable[[], float]) -> None:
     """Prevent the API servers from compacting etcd beyond the revision that `limit` returns."""
     compact = EtcdStore.compact
-    with Patcher() as patcher:
-        patcher.set(EtcdStore, "compact", lambda store, revision: compact(store, int(min(revision, limit()))))
-        yield
-
-
-@contextlib.contextmanager
-def raft_observed(methods: Iterable[str], on_call: Callable[[RawNode, str, object], None]) -> Iterator[None]:
-    """Call `on_call(node, method name, first argument)` after each call to the given Raft methods."""
-
-    def reporting(name: str) -> Callable[..., None]:
-        method = getattr(RawNode, name)
-
-        def call_and_report(node: RawNode, *arguments: object) -> None:
-            method(node, *arguments)
-            on_call(node, name, arguments[0] if arguments else None)
-
-        return call_and_report
-
-    with Patcher() as patcher:
-        for name in methods:
-            patcher.set(RawNode, name, reporting(name))
-        yield
+    patcher.set(EtcdStore, "compact", lambda store, revision: compact(store, int(min(revision, limit()))))

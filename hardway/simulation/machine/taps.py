@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any, Protocol
 
 from apiserver.request.message import STATE, Request
@@ -36,8 +35,7 @@ class WritePath(Protocol):
     def on_apply(self, store: Store, changes: Changes) -> None: ...
 
 
-@contextlib.contextmanager
-def writes_followed(path: WritePath) -> Iterator[None]:
+def follow_writes(patcher: Patcher, path: WritePath) -> None:
     send, receive, swap, finish = RestClient._send, Measure.__call__, EtcdClient.swap, Store.finish
 
     async def report_and_send(client: RestClient, request: message.Request) -> message.Response:
@@ -64,16 +62,13 @@ def writes_followed(path: WritePath) -> Iterator[None]:
         finish(store, changes)
         path.on_apply(store, changes)
 
-    with Patcher() as patcher:
-        patcher.set(RestClient, "_send", report_and_send)
-        patcher.set(Measure, "__call__", report_and_receive)
-        patcher.set(EtcdClient, "swap", report_and_swap)
-        patcher.set(Store, "finish", finish_and_report)
-        yield
+    patcher.set(RestClient, "_send", report_and_send)
+    patcher.set(Measure, "__call__", report_and_receive)
+    patcher.set(EtcdClient, "swap", report_and_swap)
+    patcher.set(Store, "finish", finish_and_report)
 
 
-@contextlib.contextmanager
-def instances_listed(machine: Machine, kind: Any) -> Iterator[None]:
+def list_instances(patcher: Patcher, machine: Machine, kind: Any) -> None:
     """List each instance of a class in its process's `state` for as long as its `run` method is running."""
     run = kind.run
 
@@ -85,13 +80,10 @@ def instances_listed(machine: Machine, kind: Any) -> Iterator[None]:
         finally:
             running.remove(instance)
 
-    with Patcher() as patcher:
-        patcher.set(kind, "run", run_listed)
-        yield
+    patcher.set(kind, "run", run_listed)
 
 
-@contextlib.contextmanager
-def results_observed(kind: type, name: str, report: Callable[..., None]) -> Iterator[None]:
+def observe_results(patcher: Patcher, kind: type, name: str, report: Callable[..., None]) -> None:
     """Call `report(instance, result, *positional arguments)` after each call to a method of a class."""
     method = getattr(kind, name)
 
@@ -100,6 +92,4 @@ def results_observed(kind: type, name: str, report: Callable[..., None]) -> Iter
         report(instance, result, *arguments)
         return result
 
-    with Patcher() as patcher:
-        patcher.set(kind, name, call_and_report)
-        yield
+    patcher.set(kind, name, call_and_report)

@@ -331,7 +331,8 @@ def run(
         machine = Machine(seed, Path(folder))
         operator = Operator(machine)
         handler = _Log(machine, shown=logs)
-        with patches.applied(machine), patches.observed(handler, lambda request: None):
+        with patches.applied(machine), patches.Patcher() as patcher:
+            patches.observe(patcher, handler, lambda request: None)
             machine.run(lambda: script(operator))
     assert not handler.tracebacks, handler.tracebacks[0]
     return operator

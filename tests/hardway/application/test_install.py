@@ -73,7 +73,7 @@ def test_hooks_follow_helms_order_and_deletion_policies(tmp_path: Path) -> None:
             writes.append(("+" if request.info.verb == "create" else "-") + request.name)
 
     async def scenario(cluster: SimulatedCluster) -> None:
-        cluster.on_request(note)
+        cluster.observe(ApiRequest, note)
         async with cluster.client() as client:
             release = Release(Owned(client), observed)
             await release.install(application)

@@ -15,6 +15,7 @@ from random import Random
 
 from hardway.simulation.cluster import SimulatedCluster, simulate
 from hardway.simulation.machine import processes
+from hardway.simulation.supervisor import Exit
 from hardway.simulation.user.generator import generate_actions
 from hardway.simulation.user.perform import perform
 
@@ -58,7 +59,7 @@ async def work(cluster: SimulatedCluster, seconds: float) -> None:
 
 async def storm(seconds: float, cluster: SimulatedCluster) -> None:
     chance, loop = cluster.random("faults"), asyncio.get_running_loop()
-    cluster.on_exit(print)
+    cluster.observe(Exit, print)
     async with asyncio.TaskGroup() as group:
         group.create_task(work(cluster, seconds))
         while loop.time() < seconds:

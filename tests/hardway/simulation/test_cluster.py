@@ -14,7 +14,8 @@ from apimachinery.errors import StatusError
 from apiserver.app import Server
 from controllers.app import Manager
 from etcdlite.server.server import EtcdServer
-from hardway.simulation.cluster import simulate
+from hardway.simulation.cluster import ApiRequest, simulate
+from hardway.simulation.supervisor import Exit
 from kubeclient.informer import Informer
 from kubeclient.resources import CONFIGMAPS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS
 from kubelet.agent import Kubelet
@@ -44,7 +45,9 @@ async def start_pod_with_claim(cluster):
 def test_containers_and_rules_outlive_their_daemons_but_not_the_power():
     async def main(cluster):
         requests = set()
-        cluster.on_request(lambda request: requests.add((request.user, request.info.resource, request.code)))
+        cluster.observe(
+            ApiRequest, lambda request: requests.add((request.user, request.info.resource, request.code))
+        )
         await start_pod_with_claim(cluster)
         assert (f"system:node:{WORKER}", "persistentvolumes", 200) in requests
         [container], rules = cluster.containers(WORKER), cluster.proxy_rules(WORKER)
@@ -82,7 +85,7 @@ def test_a_write_that_is_made_to_fail_has_no_effect():
 def test_a_wrong_flag_is_reported_as_an_exit():
     async def main(cluster):
         exits = []
-        cluster.on_exit(lambda exited: exits.append((exited.unit, str(exited.error))))
+        cluster.observe(Exit, lambda exited: exits.append((exited.unit, str(exited.error))))
         cluster.stop(CONTROLLER, "scheduler")
         cluster.start(CONTROLLER, "scheduler", {"no-such-flag": "1"})
         await asyncio.sleep(1)
