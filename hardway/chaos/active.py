@@ -426,14 +426,9 @@ def due(record: Record, now: float) -> bool:
     return (record.until is not None and record.until <= now) or orphaned(record)
 
 
-def sweep(cluster: Cluster, *, everything: bool = False) -> list[Record]:
-    """Undo the expired and orphaned faults, or all faults if `everything` is set.
-
-    Returns the faults that were undone. The others keep their records.
-    """
-    now = time.time()
-    chosen = [record for record in recorded(cluster) if everything or due(record, now)]
-    return [record for record, error in undo_each(cluster, chosen) if error is None]
+def sweep(cluster: Cluster) -> list[Record]:
+    """Undo all faults, and return those that were undone. The others keep their records."""
+    return [record for record, error in undo_each(cluster, recorded(cluster)) if error is None]
 
 
 def _watchdog_lock(cluster: Cluster) -> Path:

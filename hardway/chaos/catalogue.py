@@ -10,6 +10,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from componentbase import wellknown
@@ -59,7 +60,7 @@ class Parameter:
         try:
             number = float(str(text))
         except ValueError:
-            raise CatalogueError(f"{self.name}: {text!r} is not a number") from None
+            number = math.nan
         if not math.isfinite(number):
             raise CatalogueError(f"{self.name}: {text!r} is not a number")
         if (self.least is not None and number < self.least) or (self.most is not None and number > self.most):
@@ -146,6 +147,8 @@ def _choice(name: str, default: str, help_: str, *others: str) -> Parameter:
 def _number(name: str, default: float, help_: str, least: float, most: float) -> Parameter:
     return Parameter(name, default, help_, least=least, most=most)
 
+
+_etcd_entry = partial(Entry, only="controller", unit="etcdlite")
 
 PEERS = Parameter(
     "from", "everyone", "the hosts that become unreachable: `everyone`, or a list such as `workers,follower`"
@@ -239,55 +242,45 @@ ENTRIES = (
         ),
         changes=(Part.PACKET_FILTER,),
     ),
-    Entry(
+    _etcd_entry(
         "small-disk",
         "restart an etcd member with its data on a small disk that can be filled",
         MEMBER,
         disks.small,
         (_number("mb", 256, "the size of the disk, in MiB", 16, 4096),),
-        only="controller",
-        unit="etcdlite",
         changes=(Part.PROCESS, Part.DATA),
     ),
-    Entry(
+    _etcd_entry(
         "disk-full",
         "fill the disk that holds an etcd member's data directory",
         MEMBER,
         disks.full,
         (_number("leave", 0, "the number of bytes to leave free", 0, 1 << 30),),
-        only="controller",
-        unit="etcdlite",
         needs="small-disk",
         changes=(Part.FREE_SPACE,),
     ),
-    Entry(
+    _etcd_entry(
         "watched-disk",
         "restart an etcd member so that its fsync calls can be delayed or failed",
         MEMBER,
         disks.watched,
-        only="controller",
-        unit="etcdlite",
         changes=(Part.PROCESS, Part.FSYNC_FILTER),
     ),
-    Entry(
+    _etcd_entry(
         "disk-slow",
         "delay every fsync of an etcd member",
         MEMBER,
         disks.slow,
         (_number("ms", 200, "the delay of each fsync, in milliseconds", 1, 60_000),),
-        only="controller",
-        unit="etcdlite",
         needs="watched-disk",
         several=True,
         changes=(Part.FSYNC,),
     ),
-    Entry(
+    _etcd_entry(
         "disk-fail",
         "make every fsync of an etcd member fail with EIO",
         MEMBER,
         disks.failing,
-        only="controller",
-        unit="etcdlite",
         needs="watched-disk",
         changes=(Part.FSYNC,),
     ),
@@ -305,32 +298,26 @@ ENTRIES = (
         certificates.invalidated,
         (_choice("flaw", "expired", "`expired`, or signed by `another-ca`", "another-ca"),),
     ),
-    Entry(
+    _etcd_entry(
         "torn-wal",
         "kill an etcd member and leave a partial record in its log, which it must truncate",
         MEMBER,
         disks.torn_wal,
-        only="controller",
-        unit="etcdlite",
         lasting=False,
         changes=(Part.PROCESS, Part.FREE_SPACE),
     ),
-    Entry(
+    _etcd_entry(
         "corrupt-wal",
         "flip a byte in an etcd member's log, so that it must refuse to start until the fault is undone",
         MEMBER,
         disks.corrupt_wal,
-        only="controller",
-        unit="etcdlite",
         changes=(Part.PROCESS, Part.DATA),
     ),
-    Entry(
+    _etcd_entry(
         "replace-member",
         "remove an etcd member, delete its data, and add a new member in its place",
         MEMBER,
         members.replaced,
-        only="controller",
-        unit="etcdlite",
         lasting=False,
         changes=(Part.PROCESS, Part.FREE_SPACE, Part.FSYNC, Part.PACKET_FILTER),
     ),

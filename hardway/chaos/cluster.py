@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
+from apimachinery.leases import LEADER_LEASES
 from componentbase import wellknown
 from deploy.access import probes
 from deploy.access.api import Api, APIError, Unreachable
@@ -21,7 +23,6 @@ from deploy.topology import Topology
 from deploy.topology import load as load_topology
 from hardway.chaos.targets import View
 
-LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
 # Daemons with leader election: unit name -> lease.
 ELECTED = {"scheduler": "kube-scheduler", "controllers": "kube-controller-manager"}
 SSH_TIMEOUT = 15.0  # seconds for a request to a machine, which includes the login
@@ -141,10 +142,7 @@ class Cluster:
 
         Two members can briefly both report that. Their terms are not compared.
         """
-        for host in self.hosts("controller"):
-            if self._leads(host):
-                return host
-        return None
+        return next(filter(self._leads, self.hosts("controller")), None)
 
     def _leads(self, host: str) -> bool:
         timeout = SSH_TIMEOUT if self.topology.on_machines else probes.TIMEOUT
@@ -158,13 +156,11 @@ class Cluster:
 
         Returns None if the API server does not respond.
         """
-        api = Api.from_kubeconfig(self.kubeconfig)
         try:
-            lease = api.get(f"{LEASES}/{ELECTED[unit]}")
+            with contextlib.closing(Api.from_kubeconfig(self.kubeconfig)) as api:
+                lease = api.get(f"{LEADER_LEASES}/{ELECTED[unit]}")
         except (Unreachable, APIError):
             return None
-        finally:
-            api.close()
         identity = str((lease.get("spec") or {}).get("holderIdentity") or "")
         host = identity.split("_")[0]
         return host if host in self.hosts("controller") else None
@@ -174,10 +170,8 @@ class Cluster:
 
         Looking up the leaders takes a few requests.
         """
-        return View(
-            controllers=self.hosts("controller"),
-            workers=self.hosts("worker"),
-            balancers=self.hosts("balancer"),
-            leader=self.etcd_leader() if leaders else None,
-            holders={unit: host for unit in ELECTED if (host := self.holder(unit))} if leaders else {},
-        )
+        if not leaders:
+            return hosts_of(self)
+        leader = self.etcd_leader()
+        holders = {unit: host for unit in ELECTED if (host := self.holder(unit))}
+        return replace(hosts_of(self), leader=leader, holders=holders)

@@ -17,7 +17,7 @@ from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from hardway.chaos.checks.observed import Update
-from hardway.chaos.load.service import FAILURES
+from hardway.chaos.load.api import FAILURES
 from hardway.chaos.load.setup import insist
 from hardway.chaos.objects import claims, merge
 from hardway.chaos.objects.helm import FIELD_MANAGER, Stage, stage

@@ -92,6 +92,6 @@ def test_a_second_fault_is_refused_or_harmless(cluster: Cluster, first: str) -> 
             check_healthy(chaos, writes, host)
     finally:
         print(f"{first}, until {second}: {len(refused)} refused: {', '.join(refused)}")
-        active.sweep(chaos, everything=True)
+        active.sweep(chaos)
     check_healthy(chaos, writes, host)
     eventually("the whole cluster is healthy", lambda: cluster.hardway("status"), 180)

@@ -83,17 +83,8 @@ def back(run: Run, after: float) -> Back:
     etcd = (call.returned for call in run.etcd_writes() if call.invoked >= after)
     api = (seen.at for seen in run.counters.writes if seen.began >= after)
     whole = (look.at for look in run.service.looks if look.at >= after and run.is_whole(look))
-    responses = [
-        min(
-            (
-                at
-                for at, host, responded in run.service.responses
-                if host == worker and responded and at >= after
-            ),
-            default=None,
-        )
-        for worker in run.workers
-    ]
+    served = [(at, host) for at, host, responded in run.service.responses if responded and at >= after]
+    responses = [min((at for at, host in served if host == worker), default=None) for worker in run.workers]
     times = {
         "etcd writes": min((at for at in etcd if at is not None), default=None),
         "API writes": min(api, default=None),

@@ -11,6 +11,7 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from hardway.chaos.checks.deployments import Rollout
 from hardway.chaos.load import service, setup
+from hardway.chaos.load.api import FAILURES
 from kubeclient.resources import DEPLOYMENTS, LEASES, NODES
 from kubeclient.rest import RestClient
 
@@ -64,7 +65,7 @@ async def measure(client: RestClient, namespace: str, result: Rollout, timeout: 
 
 async def _until(is_reached: Callable[[], Awaitable[bool]]) -> None:
     while True:
-        with contextlib.suppress(*service.FAILURES):
+        with contextlib.suppress(*FAILURES):
             if await is_reached():
                 return
         await asyncio.sleep(INTERVAL)

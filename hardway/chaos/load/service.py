@@ -13,13 +13,14 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import Any
 
-from apimachinery import errors
+from apimachinery import objects as o
 from deploy.inventory.workloads import is_ready
 from hardway.chaos.checks.deployments import LOOK_TIMEOUT, Look, Seen
+from hardway.chaos.load.api import FAILURES
 from hardway.chaos.load.setup import create
 from hardway.chaos.scenarios.schema import Work
 from kubeclient.resources import DEPLOYMENTS, PODS, SERVICES
-from kubeclient.rest import ConnectionFailed, RestClient
+from kubeclient.rest import RestClient
 from ociimage import ownimages
 
 NAME = "web"
@@ -27,7 +28,6 @@ IMAGE = ownimages.BUSYBOX
 LABELS = {"app": NAME}
 PORT = 8080
 SERVICE_PORT = 80
-FAILURES = (errors.StatusError, ConnectionFailed, TimeoutError)
 
 
 def deployment(
@@ -143,24 +143,14 @@ class Load:
         """Read the current state of the Deployment and its pods. Errors from the API client propagate."""
         found = await self._client.get(DEPLOYMENTS, NAME, self._namespace)
         listed = await self._client.list(PODS, self._namespace, label_selector=f"app={NAME}")
-        nodes = {
-            pod["metadata"]["uid"]: pod["spec"].get("nodeName", "")
-            for pod in listed["items"]
-            if is_ready(pod)
-        }
+        ready = list(filter(is_ready, listed["items"]))
+        nodes = {o.uid(pod): pod["spec"].get("nodeName", "") for pod in ready}
+        since = {o.uid(pod): o.dig(o.condition(pod, "Ready"), "lastTransitionTime") or "" for pod in ready}
         restarts: Counter[str] = Counter()
         for pod in listed["items"]:
-            for each in (pod.get("status") or {}).get("containerStatuses") or ():
+            for each in o.status(pod).get("containerStatuses") or ():
                 restarts[pod["spec"]["nodeName"]] += each["restartCount"]
-        ready_since = {
-            pod["metadata"]["uid"]: condition.get("lastTransitionTime", "")
-            for pod in listed["items"]
-            if is_ready(pod)
-            for condition in pod["status"]["conditions"]
-            if condition["type"] == "Ready"
-        }
-        ready = int((found.get("status") or {}).get("readyReplicas", 0))
-        return Look(time.monotonic(), ready, nodes, restarts, ready_since)
+        return Look(time.monotonic(), o.status(found).get("readyReplicas", 0), nodes, restarts, since)
 
     async def _keep_probing(self, worker: str) -> None:
         while True:
@@ -168,7 +158,3 @@ class Load:
             responded = await self._responds(worker, self._address)
             self.seen.responses.append((time.monotonic(), worker, responded))
             await asyncio.sleep(max(0.05, self._work.probe_interval - (time.monotonic() - began)))
-
-    def has_all_replicas(self, look: Look) -> bool:
-        """Return True if the Deployment's status and its pods both show all desired replicas as ready."""
-        return look.nodes is not None and look.ready == self.replicas and len(look.nodes) == self.replicas

@@ -25,7 +25,7 @@ from hardway.chaos.cluster import Cluster
 from hardway.chaos.faults import locks, members
 from hardway.chaos.faults.fault import FaultError
 from hardway.chaos.load import etcd
-from hardway.chaos.load.service import FAILURES
+from hardway.chaos.load.api import FAILURES
 from hardway.chaos.load.setup import insist
 from hardway.chaos.owned import REMOVE_TIMEOUT, Owned
 from hardway.chaos.real import runfiles
@@ -139,7 +139,7 @@ def end_runs(cluster: Cluster) -> None:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(run.owner, signal.SIGTERM)
                 os.kill(run.owner, signal.SIGCONT)  # in case it was suspended with Ctrl-Z
-    active.sweep(cluster, everything=True)  # the cleanup needs a working API server
+    active.sweep(cluster)  # the cleanup needs a working API server
     timeout = API_TIMEOUT + REMOVE_TIMEOUT
     polling.wait(lambda: all(run.is_abandoned for run in runfiles.unfinished(cluster)), timeout, POLL)
     after_killed_runs(cluster)

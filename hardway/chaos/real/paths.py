@@ -22,6 +22,7 @@ from hardway.chaos.checks.paths import PROBE_INTERVAL
 from hardway.chaos.checks.record import PathGap, Run
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.load import service, setup
+from hardway.chaos.load.api import FAILURES
 from kubeclient.resources import DAEMONSETS, NAMESPACES
 from kubeclient.rest import RestClient
 
@@ -152,7 +153,7 @@ class _Pods:
                 await setup.create(client, DAEMONSETS, _daemon_set(name, list(self._found)), name)
                 for found in self._found.values():
                     await found.wait()
-        except service.FAILURES as error:
+        except FAILURES as error:
             missing = ", ".join(worker for worker, found in self._found.items() if not found.is_set())
             cause = str(error) or f"no {name}/{NAME} pod started there within {START_TIMEOUT:g} s"
             warn(

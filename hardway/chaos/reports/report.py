@@ -17,6 +17,7 @@ from hardway.chaos.reports import timeline
 from hardway.chaos.reports.failure import page as failure_page
 from hardway.chaos.reports.failure.rows import explain
 from hardway.chaos.reports.rendering import render
+from hardway.why.chain import count
 
 SHOWN = 30
 UNFOLDED_FAULTS = 8
@@ -59,24 +60,19 @@ def figures(run: Run, evaluation: Evaluation) -> tuple[object, ...]:
     return faults, len(run.etcd_writes()), len(run.counters.writes), unknown, *recovery_times(run, evaluation)
 
 
-def count_violations(number: int) -> str:
-    return "1 violation" if number == 1 else f"{number} violations"
+def gaps(evaluations: Sequence[Evaluation]) -> list[str]:
+    """Say how many expectations were not judged in these runs, and how many faults were left out."""
+    parts = []
+    if not_judged := sum(len(evaluation.not_judged) for evaluation in evaluations):
+        parts.append(f"{count(not_judged, 'expectation')} not judged")
+    if left_out := sum(len(evaluation.left_out) for evaluation in evaluations):
+        parts.append(f"{count(left_out, 'fault')} left out")
+    return parts
 
 
-def count_not_judged(number: int) -> str:
-    return "1 expectation not judged" if number == 1 else f"{number} expectations not judged"
-
-
-def count_left_out(number: int) -> str:
-    return "1 fault left out" if number == 1 else f"{number} faults left out"
-
-
-def _gaps(evaluations: Sequence[Evaluation]) -> str:
+def _why_inconclusive(evaluations: Sequence[Evaluation]) -> str:
     """Say what was not checked in runs that have no violation, but have not passed either."""
-    not_judged = sum(len(evaluation.not_judged) for evaluation in evaluations)
-    left_out = sum(len(evaluation.left_out) for evaluation in evaluations)
-    parts = (not_judged and count_not_judged(not_judged), left_out and count_left_out(left_out))
-    return ", ".join(part for part in parts if part) or "nothing was checked"
+    return ", ".join(gaps(evaluations)) or "nothing was checked"
 
 
 def _is_idle(check: CheckResult) -> bool:
@@ -144,11 +140,11 @@ def _failure(run: Run, evaluation: Evaluation) -> str:
 def _headline(evaluations: Sequence[Evaluation]) -> tuple[str, str]:
     """Return the CSS class and the text of the report's headline."""
     if violations := sum(evaluation.violations for evaluation in evaluations):
-        return "violated", count_violations(violations)
+        return "violated", count(violations, "violation")
     if undecided := sum(bool(evaluation.no_verdict) for evaluation in evaluations):
         return "dim", f"No verdict for {undecided} of {len(evaluations)} runs"
     if not evaluations or not all(evaluation.passed for evaluation in evaluations):
-        return "dim", f"Inconclusive: 0 violations, {_gaps(evaluations)}"
+        return "dim", f"Inconclusive: 0 violations, {_why_inconclusive(evaluations)}"
     return "held", "0 violations: everything held"
 
 
@@ -158,18 +154,18 @@ _NAMES = {
     "LEGEND": LEGEND,
     "SHOWN": SHOWN,
     "UNFOLDED_FAULTS": UNFOLDED_FAULTS,
-    "count_violations": count_violations,
+    "count": count,
     "counts": _counts,
     "draw_elections": draw_elections,
     "draw_failure": _failure,
     "draw_timeline": timeline.draw,
     "figures": figures,
-    "gaps": _gaps,
     "grouped_checks": _grouped_checks,
     "is_idle": _is_idle,
     "phases": _phases,
     "recovered": _recovered,
     "seconds": _seconds,
+    "why_inconclusive": _why_inconclusive,
 }
 
 

@@ -20,6 +20,7 @@ from hardway.chaos.reports import files, report
 from hardway.chaos.running.runner import describe_error
 from hardway.chaos.running.schedule import Say
 from hardway.chaos.scenarios.schema import Scenario
+from hardway.why.chain import count
 
 SHOWN = 8
 COLUMNS = (
@@ -100,7 +101,7 @@ def run(campaign: Campaign, scenarios: Sequence[Scenario], *, seed: int | None) 
                 print(_remaining(scenarios[index:]), flush=True)
             results.append(_one(campaign, scenario, scenario.seed if seed is None else seed))
     except KeyboardInterrupt:
-        print(f"\nInterrupted after {len(results)} of {_counted(len(scenarios))}.")
+        print(f"\nInterrupted after {len(results)} of {count(len(scenarios), 'scenario')}.")
         if results:
             _report(campaign, results, started)
         raise
@@ -133,15 +134,11 @@ def _data(result: Result) -> dict[str, object]:
     }
 
 
-def _counted(scenarios: int) -> str:
-    return "1 scenario" if scenarios == 1 else f"{scenarios} scenarios"
-
-
 def _remaining(scenarios: Sequence[Scenario]) -> str:
     seconds = sum(scenario.length + OVERHEAD for scenario in scenarios)
     minutes = max(1, round(seconds / 60))
     return (
-        f"{_counted(len(scenarios))} to go, about {minutes} min. "
+        f"{count(len(scenarios), 'scenario')} to go, about {minutes} min. "
         "Press Ctrl-C to stop and get a report of the finished scenarios."
     )
 
@@ -165,14 +162,11 @@ def _totals(evaluations: Sequence[Evaluation]) -> str:
     started = [evaluation for evaluation in evaluations if not evaluation.no_verdict]
     parts = []
     if started:
-        violations = report.count_violations(sum(evaluation.violations for evaluation in started))
-        parts.append(f"{violations} in {_counted(len(started))}")
-    if not_judged := sum(len(evaluation.not_judged) for evaluation in started):
-        parts.append(report.count_not_judged(not_judged))
-    if left_out := sum(len(evaluation.left_out) for evaluation in started):
-        parts.append(report.count_left_out(left_out))
+        violations = count(sum(evaluation.violations for evaluation in started), "violation")
+        parts.append(f"{violations} in {count(len(started), 'scenario')}")
+    parts += report.gaps(started)
     if len(started) < len(evaluations):
-        parts.append(f"no verdict for {_counted(len(evaluations) - len(started))}")
+        parts.append(f"no verdict for {count(len(evaluations) - len(started), 'scenario')}")
     return ", ".join(parts)
 
 

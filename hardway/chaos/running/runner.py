@@ -178,12 +178,7 @@ class Execution:
 
     def moved(self, strike: Strike) -> bool:
         look = self.service.seen.looks[-1] if self.service.seen.looks else None
-        if (
-            look is None
-            or look.at < strike.began
-            or look.nodes is None
-            or not self.service.has_all_replicas(look)
-        ):
+        if look is None or look.at < strike.began or look.nodes is None or not self.run.is_whole(look):
             return False
         return not strike.hosts & set(look.nodes.values())
 
@@ -209,7 +204,7 @@ class Execution:
         Observations from before `since` are ignored.
         """
         look = self.service.seen.looks[-1] if self.service.seen.looks else None
-        if look is None or look.at < since or not self.service.has_all_replicas(look):
+        if look is None or look.at < since or not self.run.is_whole(look):
             ready = "unknown" if look is None or look.nodes is None else len(look.nodes)
             return f"Deployment: {ready} of {self.service.replicas} pods ready"
         for worker in self.testbed.hosts("worker"):

@@ -293,7 +293,8 @@ def _expect(names: tuple[str, ...]) -> tuple[str, ...]:
     return names
 
 
-def _read(source: Path | Node) -> Scenario:
+def load(source: Path | Node) -> Scenario:
+    """Read a scenario file. Raises ScenarioError with the line and field if it is invalid, or OSError."""
     with reading(source, ScenarioError) as root:
         given = SCENARIO.read(root, "")
         length = given["length"]
@@ -321,12 +322,7 @@ def _read(source: Path | Node) -> Scenario:
 
 def parse(document: object) -> Scenario:
     """Parse the content of a scenario file. Raises ScenarioError if it is invalid."""
-    return _read(Node.of(document))
-
-
-def load(path: Path) -> Scenario:
-    """Read a scenario file. Raises ScenarioError with the line and field if it is invalid, or OSError."""
-    return _read(path)
+    return load(Node.of(document))
 
 
 def shipped() -> list[Scenario]:

@@ -83,7 +83,7 @@ def test_with_a_duration_it_stays_down(cluster: Cluster, done: list[str]) -> Non
     handle = active.inject(cluster, "kill", STORE, 30.0)
     assert done == ["+kill controller-0/etcdlite"]
     assert handle.record.until is not None
-    assert active.sweep(cluster) == []
+    assert not active.due(handle.record, handle.record.since)
     later = replace(handle.record, until=handle.record.since - 1)
     assert active.due(later, handle.record.since)
 
@@ -126,7 +126,7 @@ def test_a_fault_that_fails_is_not_in_force(cluster: Cluster, done: list[str]) -
 
 def test_on_one_daemon_the_newest_is_undone_first(cluster: Cluster, done: list[str]) -> None:
     active.inject(cluster, "disk-full", STORE)
-    active.sweep(cluster, everything=True)
+    active.sweep(cluster)
     assert done[2:] == ["-disk-full controller-0/etcdlite", "-small-disk controller-0/etcdlite"]
 
 
@@ -179,7 +179,7 @@ def test_a_removed_worker_takes_its_faults_along(cluster: Cluster, done: list[st
     active.inject(cluster, "pause", WORKER)
     active.inject(cluster, "partition", [WORKER, Target("worker-1")])
     hosts = tuple(host for host in cluster.topology.hosts if host.name != WORKER.host)
-    active.sweep(replace(cluster, topology=replace(cluster.topology, hosts=hosts)), everything=True)
+    active.sweep(replace(cluster, topology=replace(cluster.topology, hosts=hosts)))
     assert (done[2:], active.active(cluster)) == (["-partition worker-1"], [])
 
 
@@ -188,7 +188,7 @@ def test_a_fault_outlasts_a_sleep(cluster: Cluster, done: list[str]) -> None:
     active.inject(cluster, "sleep", "all")
     with pytest.raises(FaultError, match="while the `sleep` fault is active"):
         killed.undo()
-    active.sweep(cluster, everything=True)
+    active.sweep(cluster)
     assert [each.split()[0] for each in done] == ["+kill", "+sleep", "-sleep", "-kill"]
 
 

@@ -229,13 +229,12 @@ def test_a_fault_gets_its_parameters_and_a_positive_duration(hosts, chaos):
     assert (hosts.journal, active.active(hosts.cluster)) == ([], [])
 
 
-def test_a_sweep_undoes_only_expired_faults_and_returns_those_that_it_undid(hosts):
-    lasting = active.inject(hosts.cluster, "pause", "worker-0/kubelet", 3600)
-    expired = active.inject(hosts.cluster, "pause", MEMBER, 1e-9)
-    stuck = active.inject(hosts.cluster, "restart", SCHEDULER, 1e-9)
+def test_a_sweep_returns_the_faults_that_it_undid_and_keeps_the_others(hosts):
+    paused = active.inject(hosts.cluster, "pause", MEMBER, 3600)
+    stuck = active.inject(hosts.cluster, "restart", SCHEDULER, 3600)
     hosts["controller-0"].entries.pop("scheduler")
-    assert active.sweep(hosts.cluster) == [expired.record]
-    assert {each.id for each in active.recorded(hosts.cluster)} == {lasting.record.id, stuck.record.id}
+    assert active.sweep(hosts.cluster) == [paused.record]
+    assert [each.id for each in active.recorded(hosts.cluster)] == [stuck.record.id]
 
 
 def test_a_fault_is_over_at_its_end_and_not_before():

@@ -29,6 +29,7 @@ from hardway.chaos.checks.etcd.model import Effect, Response, agrees, evaluate, 
 from hardway.chaos.checks.etcd.replay import Replay
 from hardway.chaos.checks.etcd.seen import Seen
 from hardway.chaos.checks.etcd.violation import Violation, format_changes
+from hardway.why.chain import listed
 
 _MOST_LISTED = 5  # revisions listed per message
 
@@ -120,7 +121,4 @@ def _check_no_gaps(history: History, replay: Replay) -> Violation | None:
     missing = sorted(expected.difference(replay.revisions))
     if not missing:
         return None
-    listed = ", ".join(str(revision) for revision in missing[:_MOST_LISTED])
-    if len(missing) > _MOST_LISTED:
-        listed += f" and {len(missing) - _MOST_LISTED} more"
-    return Violation("log", f"revisions {listed} are missing from the log")
+    return Violation("log", f"revisions {listed(map(str, missing), _MOST_LISTED)} are missing from the log")

@@ -9,13 +9,13 @@ from collections.abc import Callable, Coroutine
 from http import HTTPStatus
 from typing import Any, TypeVar
 
-from apimachinery import errors
 from apimachinery.objects import Object
 from hardway.chaos.load.setup import insist
 from hardway.why import rules
 from hardway.why.chain import Chain
 from hardway.why.clusterstate import ClusterState, Reply
 from hardway.why.terminal import MAX_ROUNDS
+from kubeclient.manager.loops import ignore_not_found
 from kubeclient.resources import GVR
 from kubeclient.rest import RestClient
 
@@ -46,12 +46,7 @@ async def why(client: RestClient, obj: Object) -> Chain:
 
 
 async def find(client: RestClient, resource: GVR, name: str, namespace: str) -> Object | None:
-    try:
-        return await insist(lambda: client.get(resource.untyped, name, namespace))
-    except errors.StatusError as error:
-        if errors.is_not_found(error):
-            return None
-        raise
+    return await ignore_not_found(insist(lambda: client.get(resource.untyped, name, namespace)))
 
 
 async def list_all(client: RestClient, resource: GVR, namespace: str) -> list[Object]:

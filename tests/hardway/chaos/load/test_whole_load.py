@@ -194,8 +194,6 @@ def test_the_observers_record_the_replicas_and_the_responses(liveness):
         assert (first.ready, first.nodes, third.nodes) == (0, {}, None)
         assert second == Look(second.at, 1, {o.uid(ready): "a"}, {"a": 5}, {o.uid(ready): "then"})
         assert Counter(each[1:] for each in load.seen.responses) == {("a", True): 3, ("b", False): 3}
-        looks = (second, third, Look(0, 1, {}), Look(0, 1, None), Look(0, 0, second.nodes))
-        assert [load.has_all_replicas(each) for each in looks] == [True, False, False, False, False]
         pod = deployment["spec"]["template"]["spec"]
         assert ("livenessProbe" in pod["containers"][0], pod["tolerations"][-1]["key"]) == (liveness, "spot")
 
