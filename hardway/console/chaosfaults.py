@@ -1,4 +1,4 @@
-"""Adapts the faults of `hardway chaos` to the console's FaultInjector interface."""
+"""Lists, injects and undoes the faults of `hardway chaos` for the console."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from hardway.chaos.catalogue import CLUSTER, FAULTS, MEMBER, Entry
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.faults.fault import FaultError
 from hardway.chaos.targets import Target
-from hardway.console.faults import ALL, Data, Refused
+from hardway.console.view import ALL, Data
 
 # CatalogueError, TargetError and TopologyError are ValueErrors.
 EXPECTED = (ValueError, FaultError, *HOST_ERRORS, OSError)
@@ -23,13 +23,17 @@ OPTIONAL_DURATION = ("kill", "balancer")
 SELECTIVE = ("certificate", "clock", "replace-member")
 
 
+class Refused(Exception):
+    """The fault cannot be injected or undone; the message says why and is shown on the page."""
+
+
 def _duration(entry: Entry) -> str:
     return "required" if entry.lasting else "optional" if entry.name in OPTIONAL_DURATION else "none"
 
 
 @dataclass(frozen=True)
 class ChaosFaults:
-    """Injects the console's faults into a cluster.
+    """Injects the console's faults into a cluster. The methods block, so async callers need a thread.
 
     A fault can outlive the console that started it, so each has a duration after which the watchdog undoes
     it.
@@ -38,6 +42,7 @@ class ChaosFaults:
     cluster: Cluster
 
     def kinds(self) -> Sequence[Data]:
+        """Return the faults, each with the targets that no active fault blocks."""
         records = active.recorded(self.cluster)
         return [
             {
@@ -93,6 +98,7 @@ class ChaosFaults:
         return True
 
     def active(self) -> Sequence[Data]:
+        """Return the active faults. "until" is the Unix time at which a fault expires, or None."""
         return [
             {
                 "id": record.id,
@@ -104,6 +110,7 @@ class ChaosFaults:
         ]
 
     def inject(self, fault: str, target: str, seconds: float, settings: Mapping[str, str]) -> None:
+        """Inject a fault into a target for `seconds`. Raises Refused if that is not possible."""
         host, _, unit = target.partition("/")
         values: dict[str, Any] = dict(settings)
         try:
@@ -118,6 +125,7 @@ class ChaosFaults:
             raise Refused(str(error)) from error
 
     def undo(self, identifier: str) -> None:
+        """Undo an active fault before it expires. Raises Refused if that is not possible."""
         found = next((record for record in active.active(self.cluster) if record.id == identifier), None)
         if found is None:
             raise Refused(f"no fault {identifier!r} is active")

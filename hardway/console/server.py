@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import asdict
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any
 
 from starlette.applications import Starlette
 from starlette.datastructures import Headers
@@ -22,9 +22,8 @@ from starlette.types import Receive, Scope, Send
 
 from componentbase import portguard
 from hardway.console import view
-from hardway.console.faults import Refused
-from hardway.console.sources import Picture
-from hardway.console.subject import Subject
+from hardway.console.chaosfaults import Refused
+from hardway.console.sources import Picture, Sources
 from hardway.observe import waterfall
 from hardway.webui import files
 
@@ -37,19 +36,6 @@ MAX_BODY = 4096
 MAX_SECONDS = 3600.0
 
 
-class Shown(Protocol):
-    """The data source that keeps the console's displayed state, `picture`, up to date."""
-
-    picture: Picture
-
-    @property
-    def subject(self) -> Subject:
-        """The cluster with its current topology."""
-
-    async def look_at_faults(self, injected: str = "") -> None:
-        """Refresh the list of active faults immediately."""
-
-
 class Malformed(Exception):
     """The request's body is not valid; the message says why."""
 
@@ -59,7 +45,7 @@ class Console:
 
     def __init__(
         self,
-        sources: Shown,
+        sources: Sources,
         guard: portguard.Guard,
         *,
         libraries: Path,

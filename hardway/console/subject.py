@@ -11,7 +11,7 @@ from deploy.bringup import applied
 from deploy.plan.state import State
 from deploy.topology import Host, Topology
 from deploy.topology.origin import APPLIED
-from hardway.console.faults import FaultInjector
+from hardway.console.chaosfaults import ChaosFaults
 from hardway.console.tracing import Tracing
 from hardway.console.watcher import Watcher
 
@@ -22,7 +22,7 @@ class Subject:
 
     topology: Topology
     watcher: Watcher
-    injector: FaultInjector
+    injector: ChaosFaults
     tracing: Tracing
     access: Callable[[Host], ClusterHost]
 

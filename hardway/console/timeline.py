@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict, deque
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from typing import Any, NamedTuple
 
 from deploy.access.etcdmember import NO_LEADER
@@ -56,9 +56,6 @@ class Span:
     text: str
     start: float
     end: float | None = None
-
-    def data(self) -> dict[str, Any]:
-        return {"lane": self.lane, "text": self.text, "start": self.start, "end": self.end}
 
 
 @dataclass
@@ -130,7 +127,7 @@ class Timeline:
         return {
             "now": now,
             "window": WINDOW,
-            "spans": [span.data() for span in self.spans if span.end is None or span.end >= since],
+            "spans": [asdict(span) for span in self.spans if span.end is None or span.end >= since],
             "rates": [[start, end, rate] for start, end, rate in self.rates if end >= since],
         }
 

@@ -8,7 +8,6 @@ from typing import Any, cast
 
 from apimachinery.api import Node
 from deploy.access.etcdmember import Member
-from hardway.console.faults import ALL
 from hardway.probes.units import HostUnits, is_in_service, state_of
 from hardway.status import certificates, pods, quorum
 from hardway.status.report import NodeStatus
@@ -16,6 +15,7 @@ from hardway.status.report import NodeStatus
 Object = Mapping[str, Any]
 Data = dict[str, Any]
 
+ALL = "all"  # the target of a fault that affects the whole cluster
 MAX_EVENTS = 80
 """The number of events that the page shows."""
 MAX_PODS = 1000

@@ -14,8 +14,7 @@ from deploy.access.unitstatus import SYSTEMD_PROPERTIES
 from deploy.plan.state import State
 from hardway.chaos import machines as on_machines
 from hardway.chaos.cluster import Cluster
-from hardway.console.chaosfaults import ChaosFaults
-from hardway.console.faults import Refused
+from hardway.console.chaosfaults import ChaosFaults, Refused
 from tests.deploy.machines import DOCUMENT, Machines
 from tests.support.polling import poll
 

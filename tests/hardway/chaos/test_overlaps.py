@@ -14,8 +14,7 @@ from hardway.chaos.catalogue import FAULTS
 from hardway.chaos.faults import hosts as host_faults
 from hardway.chaos.overlaps import Overlap, Use
 from hardway.chaos.targets import Target
-from hardway.console.chaosfaults import ChaosFaults
-from hardway.console.faults import Refused
+from hardway.console.chaosfaults import ChaosFaults, Refused
 from tests.hardway.supervisors import Supervisors
 from tests.support import virtualsleep
 

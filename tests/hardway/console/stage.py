@@ -21,8 +21,7 @@ from deploy.plan import sizes
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, Topology, load
 from hardway.chaos.cluster import Cluster
-from hardway.console.chaosfaults import ChaosFaults
-from hardway.console.faults import Data, Refused
+from hardway.console.chaosfaults import ChaosFaults, Data, Refused
 from hardway.console.localhosts import LocalHosts
 from hardway.console.server import Console
 from hardway.console.sources import Sources

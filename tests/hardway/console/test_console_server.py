@@ -18,7 +18,7 @@ from deploy.bringup import applied
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
 from hardway.console import prometheus
-from hardway.console.faults import Refused
+from hardway.console.chaosfaults import Refused
 from hardway.console.server import Console, changes
 from hardway.console.sources import Picture
 from hardway.console.subject import Subject
