@@ -6,6 +6,7 @@ import base64
 from typing import Any
 
 from apimachinery import leases
+from apimachinery import objects as o
 from hardway.barecheck import network
 from hardway.barecheck.facts import (
     CONTROL_PLANE,
@@ -93,11 +94,6 @@ def _objects(facts: Facts, query: str) -> dict[str, Any]:
     return {each["metadata"]["name"]: each for each in _body(facts, query).get("items") or ()}
 
 
-def _ready(thing: Any) -> Any:
-    conditions = thing.get("status", {}).get("conditions") or ()
-    return next((each for each in conditions if each["type"] == "Ready"), {})
-
-
 def etcd(facts: Facts) -> None:
     """Check chapter 7: etcd is running and responds to requests."""
     _runs(facts, SERVER, "etcd")
@@ -136,7 +132,7 @@ def workers(facts: Facts) -> None:
             _runs(facts, name, unit)
         if (node := _objects(facts, "nodes").get(name)) is None:
             raise _blame(facts, name, "kubelet", "the kubelet is running, but has not registered its node")
-        if (ready := _ready(node)).get("status") != "True":
+        if (ready := o.condition(node, "Ready") or {}).get("status") != "True":
             raise _blame(
                 facts, name, "kubelet", f"the node is not ready: {ready.get('message', 'it has no status')}"
             )
@@ -157,7 +153,7 @@ def smoke_test(facts: Facts) -> None:
     if not (pods := _objects(facts, "pods")):
         raise Missing(JUMPBOX, "there is no pod with the label app=nginx")
     for name, pod in pods.items():
-        if _ready(pod).get("status") != "True":
+        if o.condition_status(pod, "Ready") != "True":
             states = (
                 each["state"].get("waiting", {}) for each in pod["status"].get("containerStatuses") or ()
             )

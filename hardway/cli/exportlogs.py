@@ -55,7 +55,7 @@ def export_logs(context: Context) -> int:
         _warn(export.local_logs(state, target))
     shutil.copyfile(context.arguments.topology, target / "topology.yaml")
     (target / "versions.json").write_text(json.dumps(versions(), indent=1))
-    report = status.report(context)
+    report = status.inspector(context).report()
     (target / "status.txt").write_text(report.text() + "\n")
     if report.is_up:
         _warn(export.objects(context.admin_kubeconfig, target))

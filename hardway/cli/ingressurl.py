@@ -13,7 +13,7 @@ from controllers.ingress.cache import Cache
 from controllers.ingress.loadbalancers import NAMESPACE
 from controllers.ingress.model import Ref
 from controllers.ingress.plan import Plan, compute_plan
-from deploy.access.api import Api, APIError, Unreachable
+from deploy.access.api import Api, APIError, Unreachable, unless_gone
 from deploy.gateway import urls
 from deploy.gateway.services import ON_LOCALHOST, Row
 from deploy.gateway.urls import NotReachable
@@ -24,11 +24,10 @@ from hardway.trace.ingress import (
     host_port_rows,
     listeners,
     path_of,
-    raise_unless_404,
     read,
     upstreams_of,
 )
-from kubeclient.resources import GVR, SERVICES
+from kubeclient.resources import SERVICES
 
 WAIT_TIMEOUT = 60.0  # seconds to wait for the proxy, which starts when the first Ingress is created
 POLL = 0.5
@@ -72,13 +71,10 @@ def way_to(place: ListenerAddress, rows: Sequence[Row]) -> Way | None:
     return Way(url, f"{host} must resolve to {address}: use {resolve}")
 
 
-def _get(api: Api, gvr: GVR, key: str) -> Object | None:
-    try:
-        found: Object = api.get(gvr.path(*o.split_key(key)))
-    except APIError as error:
-        raise_unless_404(error)
-        return None
-    return found
+def _service(api: Api, key: str) -> Object | None:
+    with unless_gone():
+        return dict(api.get(SERVICES.path(*o.split_key(key))))
+    return None
 
 
 def _wanted(api: Api, text: str) -> Ref | None:
@@ -89,11 +85,11 @@ def _wanted(api: Api, text: str) -> Ref | None:
     first, _, rest = text.partition("/")
     if first in KINDS and rest:
         # `ingress/web` could also mean the Service `web` in a namespace named `ingress`.
-        if "/" not in rest and _get(api, SERVICES, text) is not None:
+        if "/" not in rest and _service(api, text) is not None:
             return None
         return Ref(KINDS[first], urls.parse_service(rest))
     key = urls.parse_service(text)
-    service = _get(api, SERVICES, key)
+    service = _service(api, key)
     return None if o.spec(service or {}).get("type") in ("LoadBalancer", "NodePort") else Ref("", key)
 
 

@@ -11,7 +11,6 @@ from deploy.bringup import diagnostics, pressure
 from hardway.cli import output
 from hardway.cli.context import Context
 from hardway.status.inspector import Inspector
-from hardway.status.report import Report
 
 MAX_CAUSES = 4
 # The exit codes of `status`. `systemctl status` also exits with 3 for a service that is down.
@@ -19,7 +18,7 @@ EXIT_CODES = {"healthy": 0, "unknown": 1, "down": 3, "degraded": 4}
 
 
 def status(context: Context) -> int:
-    found = report(context)
+    found = inspector(context).report()
     sections = {each.key: output.records(each.header, each.rows) for each in found.sections()}
     data = {
         "name": found.name,
@@ -34,11 +33,6 @@ def status(context: Context) -> int:
 
 def inspector(context: Context) -> Inspector:
     return Inspector(context.topology, context.state, context.chooser)
-
-
-def report(context: Context) -> Report:
-    """Query every component of the cluster, and return a status report."""
-    return inspector(context).report()
 
 
 @contextlib.contextmanager

@@ -17,12 +17,13 @@ SERVICE_LABEL = "kubernetes.io/service-name"
 SETTLING = 5.0
 """How many seconds a node may take to apply a change. A mismatch is not reported during this time."""
 JOINING = 10.0  # seconds allowed for a new node to set up its routes and rules
+# The path of each field of `Snapshot`.
 PATHS = {
     "nodes": "/api/v1/nodes",
     "pods": "/api/v1/pods",
     "namespaces": "/api/v1/namespaces",
     "services": "/api/v1/services",
-    "slices": "/apis/discovery.k8s.io/v1/endpointslices",
+    "endpoint_slices": "/apis/discovery.k8s.io/v1/endpointslices",
     "policies": "/apis/networking.k8s.io/v1/networkpolicies",
     "service_cidrs": "/apis/networking.k8s.io/v1/servicecidrs",
 }
@@ -156,16 +157,7 @@ def snapshot(api: Api) -> Snapshot:
     Raises Unreachable or APIError if a request fails.
     """
     found: Mapping[str, list[Any]] = {name: _items(api, path) for name, path in PATHS.items()}
-    return Snapshot(
-        nodes=found["nodes"],
-        pods=found["pods"],
-        namespaces=found["namespaces"],
-        services=found["services"],
-        endpoint_slices=found["slices"],
-        policies=found["policies"],
-        service_cidrs=found["service_cidrs"],
-        now=api.date,
-    )
+    return Snapshot(**found, now=api.date)
 
 
 def _items(api: Api, path: str) -> list[Object]:

@@ -15,7 +15,7 @@ from hardway.testing.controlplane.access import Access
 from hardway.testing.controlplane.existing import Existing
 from hardway.testing.controlplane.files import EXISTING, RunDirectory
 from hardway.testing.faults.control import Proxy
-from hardway.testing.http import Api, ApiError
+from hardway.testing.http import Api, unless_gone
 from hardway.testing.leftovers import LeftOver, release
 from hardway.testing.waiting import eventually
 
@@ -65,11 +65,8 @@ class BaseCluster:
 
     def delete_namespace(self, name: str) -> None:
         """Start deleting a namespace and its contents. Call `wait_gone` to wait for the deletion."""
-        try:
+        with unless_gone():
             self.fixture_api.delete(f"/api/v1/namespaces/{name}")
-        except ApiError as error:
-            if error.status != 404:
-                raise
         self._terminating.append(name)
 
     def wait_gone(self) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import ssl
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -27,6 +27,16 @@ class ApiError(Exception):
     def __init__(self, status: int, body: Object) -> None:
         super().__init__(body.get("message") or f"HTTP status {status}")
         self.status, self.body = status, body
+
+
+@contextlib.contextmanager
+def unless_gone() -> Iterator[None]:
+    """Suppress an ApiError that says that the object does not exist."""
+    try:
+        yield
+    except ApiError as error:
+        if error.status != 404:
+            raise
 
 
 class Api:
@@ -57,11 +67,8 @@ class Api:
 
     def find(self, path: str) -> Object | None:
         """Return the object at an API path, or None if it does not exist."""
-        try:
+        with unless_gone():
             return self.get(path)
-        except ApiError as error:
-            if error.status != 404:
-                raise
         return None
 
     def create(self, path: str, obj: Object) -> Object:

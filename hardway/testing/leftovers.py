@@ -11,7 +11,7 @@ from typing import NamedTuple
 from apimachinery.objects import Object
 from apimachinery.volumeprotection import CLAIM_FINALIZER, VOLUME_FINALIZER
 from hardway.testing.audit import path_of
-from hardway.testing.http import MERGE, Api, ApiError
+from hardway.testing.http import MERGE, Api, unless_gone
 from hardway.testing.waiting import eventually
 
 DISCOVERY = "application/json;v=v2;g=apidiscovery.k8s.io;as=APIGroupDiscoveryList"
@@ -123,7 +123,7 @@ def release(api: Api, namespace: str) -> list[str]:
 
 def _release(api: Api, held: list[Found]) -> list[str]:
     for found in held:
-        with _unless_gone():
+        with unless_gone():
             api.request("PATCH", found.path, {"metadata": {"finalizers": None}}, MERGE)
     left_over = [found for found in held if set(found.object["metadata"]["finalizers"]) - PROTECTIONS]
     return [f"{found.title} was {found.held}" for found in left_over]
@@ -135,7 +135,7 @@ def remove(api: Api, path: str, patience: float) -> list[str]:
     Finalizers that still block the deletion after `patience` seconds are removed. Returns a message for each
     object that was blocked.
     """
-    with _unless_gone():
+    with unless_gone():
         api.delete(path, {"propagationPolicy": "Background", "gracePeriodSeconds": 0})
     with contextlib.suppress(TimeoutError):
         eventually(lambda: not api.find(path), patience)
@@ -161,12 +161,3 @@ def _held_instances(api: Api, crd: Object) -> list[Found]:
             place = f"{base}/namespaces/{namespace}" if namespace else base
             found.append(Found(f"{place}/{plural}/{each['metadata']['name']}", kind, each, ""))
     return [each for each in found if each.held]
-
-
-@contextlib.contextmanager
-def _unless_gone() -> Iterator[None]:
-    try:
-        yield
-    except ApiError as error:
-        if error.status != 404:
-            raise

@@ -17,7 +17,7 @@ from controllers.ingress.loadbalancers import NAME, NAMESPACE
 from controllers.ingress.model import Frontend, LoadBalancer, Match, Ref, Rule, Upstream
 from controllers.ingress.plan import Plan
 from controllers.ingress.snippets import OF_SERVER
-from deploy.access.api import Api, APIError
+from deploy.access.api import Api, unless_gone
 from deploy.gateway.services import HOST_PORT, ON_LOCALHOST, Row
 from kubeclient.resources import GVR
 
@@ -30,22 +30,12 @@ class ListenerAddress(NamedTuple):
     rule: Rule
 
 
-def raise_unless_404(error: APIError) -> None:
-    """Raise the error again, unless it says that the object or its kind does not exist."""
-    if error.code != 404:
-        raise error
-
-
 def _listed(api: Api, gvr: GVR, selector: str | None) -> list[Object]:
+    query = f"?fieldSelector={quote(selector)}" if selector else ""
     for version in VERSIONS.get(gvr.group, (gvr.version,)):
         served = gvr._replace(version=version)
-        try:
-            items = api.get(served.path() + (f"?fieldSelector={quote(selector)}" if selector else ""))[
-                "items"
-            ]
-        except APIError as error:
-            raise_unless_404(error)
-        else:
+        with unless_gone():
+            items = api.get(served.path() + query)["items"]
             return [{**each, "apiVersion": served.api_version, "kind": gvr.kind} for each in items or ()]
     return []
 
