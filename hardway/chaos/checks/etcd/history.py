@@ -6,11 +6,11 @@ All times are in seconds on the same monotonic clock.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from hardway.chaos.checks.etcd.model import Compare, Delete, Get, KeyValue, Op, Put, Request, Response, Revoke
+from hardway.chaos.checks.etcd.model import Delete, Get, KeyValue, Op, Put, Request, Response, Revoke
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -130,45 +130,14 @@ def to_json(history: History) -> dict[str, Any]:
 
 
 def from_json(document: Mapping[str, Any]) -> History:
-    """Parse a history that `to_json` wrote. Raises KeyError or TypeError if the document is malformed."""
-    return History(
-        calls=[_call(entry) for entry in document["calls"]],
-        watches=[_watch(entry) for entry in document["watches"]],
-        leases=[_lease(entry) for entry in document["leases"]],
-        log=[_event(entry) for entry in document["log"]],
-        initial=_values(document["initial"]),
-        base=document["base"],
-        final=document["final"],
-        whole=document["whole"],
-    )
+    """Parse a history that `to_json` wrote. Raises KeyError, TypeError or ValueError if it is malformed."""
+    from pydantic import TypeAdapter  # it loads slowly, and most commands never read a history
 
-
-def _value(entry: Mapping[str, Any] | None) -> KeyValue | None:
-    return None if entry is None else KeyValue(**entry)
-
-
-def _values(entries: Iterable[Mapping[str, Any]]) -> tuple[KeyValue, ...]:
-    return tuple(KeyValue(**entry) for entry in entries)
-
-
-def _event(entry: Mapping[str, Any]) -> Event:
-    return Event(entry["revision"], entry["key"], _value(entry["value"]), _value(entry["previous"]))
-
-
-def _watch(entry: Mapping[str, Any]) -> Watch:
-    batches = tuple(
-        Batch(batch["at"], batch["revision"], tuple(_event(event) for event in batch["events"]))
-        for batch in entry["batches"]
-    )
-    return Watch(**{**entry, "batches": batches})
+    return TypeAdapter(History).validate_python({**document, "calls": list(map(_call, document["calls"]))})
 
 
 def _stored(fields: list[tuple[str, Any]]) -> dict[str, Any]:
     return {_STORED_RESULTS if name == "results" else name: value for name, value in fields}
-
-
-def _lease(entry: Mapping[str, Any]) -> Lease:
-    return Lease(**{**entry, "renewals": tuple(Renewal(**one) for one in entry["renewals"])})
 
 
 def _op(entry: Mapping[str, Any]) -> Op:
@@ -176,25 +145,10 @@ def _op(entry: Mapping[str, Any]) -> Op:
     return _OPS[fields.pop("op")](**fields)
 
 
-def _call(entry: Mapping[str, Any]) -> Call:
-    request = entry["request"]
-    response = entry["response"]
-    return Call(
-        **{
-            **entry,
-            "request": Request(
-                tuple(_op(op) for op in request["success"]),
-                tuple(Compare(**compare) for compare in request["compares"]),
-                tuple(_op(op) for op in request["failure"]),
-                request["serializable"],
-            ),
-            "response": None if response is None else _response(response),
-        }
-    )
-
-
-def _response(entry: Mapping[str, Any]) -> Response:
-    results = tuple(
-        _values(result) if isinstance(result, list | tuple) else result for result in entry[_STORED_RESULTS]
-    )
-    return Response(entry["revision"], results, entry["succeeded"])
+def _call(entry: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert the parts of a stored call that differ from the fields of `Call`: operations and results."""
+    request, response = entry["request"], entry["response"]
+    branches = {branch: list(map(_op, request[branch])) for branch in ("success", "failure")}
+    if response is not None:
+        response = {**response, "results": response[_STORED_RESULTS]}
+    return {**entry, "request": {**request, **branches}, "response": response}
