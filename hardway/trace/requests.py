@@ -69,6 +69,13 @@ class Route:
     def url(self) -> str:
         return f"{self.frontend.scheme}://{self.host}{self.path}"
 
+    def has_refused(self, response: Response) -> bool:
+        """Return True if the proxy's access control rejected the request.
+
+        Such a request is not repeated directly against the backend, which would bypass the access control.
+        """
+        return response.status in (401, 403) and self.backend.filters.access is not None
+
 
 class Result(NamedTuple):
     """The proxy's response to a request, and the cause if it is an error.
@@ -88,14 +95,12 @@ class Result(NamedTuple):
     @property
     def needs_credentials(self) -> bool:
         """Return True if access control rejected the request, as it should for an anonymous client."""
-        status = self.response.status
-        return status == 401 or (status == 403 and self.route.backend.filters.access is not None)
+        return self.response.status == 401 or self.route.has_refused(self.response)
 
     @property
     def is_conclusive(self) -> bool:
         """Return False if there is no response, or if the proxy's access control may have sent it."""
-        status = self.response.status
-        return bool(status) and not (status in (401, 403) and self.route.backend.filters.access is not None)
+        return bool(self.response.status) and not self.route.has_refused(self.response)
 
     def __str__(self) -> str:
         return f"{self.route.request.method} {self.route.url} ({self.response})"
@@ -172,20 +177,14 @@ class _Test:
     def second_round(self) -> Iterator[Connection]:
         front = self._response(self.front)
         is_connected = self.connections and all(each.outcome(self.seen) == OK for each in self.connections)
-        if not is_connected or front.reply.outcome != OK or 0 < front.status < 400 or self._is_refused(front):
+        is_error = front.reply.outcome == OK and not 0 < front.status < 400
+        if not is_connected or not is_error or self.route.has_refused(front):
             return
         yield self._direct()
         if front.status in (0, 400) or front.status >= 500:
             yield self._direct(other_scheme=True)
         if front.status == 404:
             yield from map(self._direct, self._other_paths())
-
-    def _is_refused(self, front: Response) -> bool:
-        """Return True if the proxy's access control rejected the request.
-
-        Such a request is not repeated directly against the backend, which would bypass the access control.
-        """
-        return front.status in (401, 403) and self.route.backend.filters.access is not None
 
     def result(self) -> Result:
         front, direct = self._response(self.front), self.connections and self._response(self._direct())
@@ -210,7 +209,7 @@ class _Test:
         )
 
     def _without_error(self, front: Response) -> Finding | None:
-        if self._is_refused(front):
+        if self.route.has_refused(front):
             return _finding("its access control rejected the request, so only TCP was tried", fatal=False)
         if front.location and front.location in (self.route.url, self.route.path) and self.route.upstream:
             text = f"the pod redirects {self.route.url} to itself in an endless loop"

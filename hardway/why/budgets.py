@@ -8,6 +8,7 @@ from apimachinery.objects import Object
 from hardway.why import components as by
 from hardway.why.chain import Chain, Step, count, listed
 from hardway.why.clusterstate import ClusterState
+from hardway.why.workloads import is_finished
 from kubeclient import resources as r
 
 MAX_PODS = 10
@@ -15,10 +16,6 @@ MAX_PODS = 10
 
 def _selects(budget: Object, labels: Object | None) -> bool:
     return selectors.label_selector_from(o.spec(budget).get("selector")).matches(labels or {})
-
-
-def _is_active(pod: Object) -> bool:
-    return o.status(pod).get("phase") not in ("Succeeded", "Failed")
 
 
 def _numbers(obj: Object) -> str:
@@ -42,7 +39,7 @@ def budget(cluster: ClusterState, obj: Object) -> Chain:
         title = "It cannot count its pods, so it blocks all evictions"
         return [Step(obj, title, by.DISRUPTION, condition.get("message", ""), advice)]
     found = cluster.find(r.PODS, o.namespace(obj))
-    pods = [pod for pod in found or () if _is_active(pod) and _selects(obj, dict(o.labels(pod)))]
+    pods = [pod for pod in found or () if not is_finished(pod) and _selects(obj, dict(o.labels(pod)))]
     if not pods:
         return [] if found is None else _without_pods(cluster, obj)
     if status.get("disruptionsAllowed"):
@@ -115,7 +112,7 @@ def drain(cluster: ClusterState, node: Object) -> Chain:
                 Step(node, f"It is cordoned, and a drain is blocked by pod {o.key(pod)}", by.CORDON),
                 *cause,
             ]
-    active = list(filter(_is_active, pods))
+    active = [pod for pod in pods if not is_finished(pod)]
     if bare := [o.key(pod) for pod in active if not o.controller_of(pod)]:
         cluster.note(f"A drain needs `--force` for pods that no controller replaces: {listed(bare)}.")
     if local := [

@@ -106,12 +106,7 @@ def _let_scripts_succeed(containers: list[Object]) -> None:
 
 
 def _assume_starts(workload: Object, objects: Mapping[Ref, Object]) -> None:
-    pod = pods.pod_of(workload)
-    unknown = [
-        each
-        for each in pods.lasting_containers(pod)
-        if not timing.is_stated(timing.START, pod, each, objects)
-    ]
+    unknown = timing.without_stated_start(workload, objects)
     for container in unknown:
         timing.set_time(workload, container, timing.START, timing.assumed_start(container))
     timing.annotate(workload, timing.STARTS_ASSUMED, ",".join(each.get("name") or "" for each in unknown))

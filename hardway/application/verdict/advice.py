@@ -14,7 +14,7 @@ from apimachinery.objects import Object
 from hardway.application.verdict.findings import Cause
 from hardway.chaos.checks.observed import Observed, PodHistory, Requests
 from hardway.chaos.checks.record import Run
-from hardway.chaos.objects import claims, helm, pods, timing
+from hardway.chaos.objects import claims, helm, timing
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 
@@ -51,12 +51,7 @@ def outages_to_allow(workload: Ref, observed: Observed) -> dict[Ref, int]:
 def assumed_start(run: Run, workload: Ref) -> str:
     """Describe the start time that the simulation assumed, or return "" if it was configured or measured."""
     objects = run.application.objects
-    pod = pods.pod_of(objects[workload])
-    unknown = [
-        each
-        for each in pods.lasting_containers(pod)
-        if not timing.is_stated(timing.START, pod, each, objects)
-    ]
+    unknown = timing.without_stated_start(objects[workload], objects)
     if not run.simulated or not unknown:
         return ""
     seconds = max(map(timing.assumed_start, unknown))

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 
 from apimachinery import objects as o
 from apimachinery.objects import AnyObject, Object
+from hardway.chaos.objects import pods
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 from kubelet.pods.behaviour import DOMAIN
@@ -49,6 +50,12 @@ def longest_start(container: AnyObject) -> float:
     period = probe.get("periodSeconds") or 10
     failures = probe.get("failureThreshold") or 3
     return float((probe.get("initialDelaySeconds") or 0) + period * (failures - 1))
+
+
+def without_stated_start(workload: Object, objects: Mapping[Ref, Object]) -> list[Object]:
+    """Return the lasting containers of a workload whose start time has to be assumed."""
+    pod = pods.pod_of(workload)
+    return [each for each in pods.lasting_containers(pod) if not is_stated(START, pod, each, objects)]
 
 
 def assumed_start(container: AnyObject) -> float:

@@ -76,17 +76,9 @@ class Network:
         """
         return self._add(_LinkFault(source, destination, ports, loss=share))
 
-    def delay(
-        self,
-        source: str,
-        destination: str,
-        seconds: float,
-        *,
-        jitter: float = 0.0,
-        ports: Collection[int] = (),
-    ) -> Undo:
+    def delay(self, source: str, destination: str, seconds: float, *, jitter: float = 0.0) -> Undo:
         """Delay each packet from `source` to `destination` by `seconds`, plus up to `jitter` at random."""
-        return self._add(_LinkFault(source, destination, ports, delay=seconds, jitter=jitter))
+        return self._add(_LinkFault(source, destination, (), delay=seconds, jitter=jitter))
 
     def lose_requests(
         self, source: str, destination: str, share: float = 1.0, *, ports: Collection[int] = ()

@@ -47,10 +47,8 @@ HEADER = struct.Struct("=IHHII")  # struct nlmsghdr
 GENERIC = struct.Struct(">BBH")  # struct nfgenmsg: family, version, queue
 
 
-def delayed(
-    namespace: str | Path, milliseconds: float, jitter: float = 0.0, *, device: str = "eth0", name: str
-) -> Fault:
-    """Build a fault that delays each packet on `device` by `milliseconds`, plus or minus up to `jitter`.
+def delayed(namespace: str | Path, milliseconds: float, jitter: float = 0.0, *, name: str) -> Fault:
+    """Build a fault that delays each packet on eth0 by `milliseconds`, plus or minus up to `jitter`.
 
     `name` must be unique on the machine, because another process uses it to undo the fault. Applying the
     fault raises FaultError if the helper does not start.
@@ -67,12 +65,12 @@ def delayed(
             env=external.python_environment(),
         )
         _await_ready(helper)
-        for rule in _rules(device, name):
+        for rule in _rules(name):
             run_inside(namespace, "iptables", "-w", "-t", "mangle", "-A", *rule)
 
     def undo() -> None:
         if Path(namespace).exists():
-            for rule in _rules(device, name):
+            for rule in _rules(name):
                 with contextlib.suppress(FaultError):  # the rule does not exist
                     run_inside(namespace, "iptables", "-w", "-t", "mangle", "-D", *rule)
             # iptables creates the table with its first rule, but never removes it.
@@ -90,9 +88,9 @@ def _mangle_table(namespace: str | Path) -> list[str]:
     return run_inside(namespace, "iptables", "-w", "-t", "mangle", "-S").splitlines()
 
 
-def _rules(device: str, name: str) -> list[list[str]]:
+def _rules(name: str) -> list[list[str]]:
     tail = ["-m", "comment", "--comment", name, "-j", "NFQUEUE", "--queue-num", str(QUEUE), "--queue-bypass"]
-    return [["PREROUTING", "-i", device, *tail], ["POSTROUTING", "-o", device, *tail]]
+    return [["PREROUTING", "-i", "eth0", *tail], ["POSTROUTING", "-o", "eth0", *tail]]
 
 
 def _await_ready(helper: subprocess.Popen[bytes]) -> None:
