@@ -134,8 +134,7 @@ def _or_strings(number: int, value: Any) -> bytes:
 
 
 def _schema(value: Any) -> bytes:
-    """Released versions stored any value in a union. One such CRD must not fail the list of all."""
-    return message(value, table.SCHEMA) if isinstance(value, Mapping) else b""
+    return message(value, table.SCHEMA)
 
 
 _SCALARS: dict[str, Callable[[int, Any], bytes]] = {

@@ -152,12 +152,27 @@ def _drop_malformed_fields(autoscaler: Object) -> None:
     complete(AUTOSCALER, autoscaler)
 
 
-def _empty_status_subresources(stored: Object) -> None:
+def _repair_definition(stored: Object) -> None:
     """Any value turned the subresource on, such as `status: true`."""
     definition = cast("CustomResourceDefinition", stored)
     for version in definition["spec"]["versions"]:
         if "status" in version.get("subresources", {}):
             version["subresources"]["status"] = {}
+        _repair_unions(dig(version, "schema", "openAPIV3Schema") or {})
+
+
+def _repair_unions(schema: Object) -> None:
+    """`items` and `additionalProperties` took any value, such as a string, which constrained nothing."""
+    if not isinstance(schema.get("additionalProperties", True), dict | bool):
+        schema["additionalProperties"] = True
+    if not isinstance(schema.get("items", {}), dict):
+        del schema["items"]
+    members = [schema.get(name) for name in ("items", "additionalProperties", "not")]
+    members += schema.get("properties", {}).values()
+    members += [each for name in ("allOf", "anyOf", "oneOf") for each in schema.get(name, ())]
+    for member in members:
+        if isinstance(member, dict):
+            _repair_unions(member)
 
 
 def _normalize_base64(data: dict[str, str]) -> None:
@@ -168,7 +183,7 @@ def _normalize_base64(data: dict[str, str]) -> None:
 
 # By the first segment of the storage prefix.
 _REPAIRS: Mapping[str, Callable[[Object], None]] = {
-    "apiextensions.k8s.io": _empty_status_subresources,
+    "apiextensions.k8s.io": _repair_definition,
     "configmaps": lambda config_map: _normalize_base64(config_map.get("binaryData", {})),
     "controllers": _limit_replicas,
     "deployments": _repair_replicas_and_template,

@@ -102,9 +102,3 @@ def test_the_verbs_of_a_resource_are_a_message_of_their_own() -> None:
     name, data = "io.k8s.apimachinery.pkg.apis.meta.v1.APIResource", b'"\x0b\n\x03get\n\x04list'
     assert encode.message({"verbs": ["get", "list"]}, name) == data
     assert decode.message(data, name) == {"verbs": ["get", "list"]}
-
-
-def test_a_stored_union_with_another_value_is_an_empty_schema() -> None:
-    stored = {"items": "string", "additionalProperties": "true"}
-    read = decode.message(encode.message(stored, table.SCHEMA), table.SCHEMA)
-    assert read == {"items": {}, "additionalProperties": {}}

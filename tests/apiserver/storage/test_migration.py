@@ -27,11 +27,17 @@ from tests.apiserver.storage.memory import MemoryStore
 
 REMOVED = {"pod.beta.kubernetes.io/init-containers": "[]"}
 OLD_CLASS, CLASS = "ingressclass/a", "ingressclasses/a"
+SCALARS = {"properties": {"a": {"items": "string"}, "b": {"anyOf": [{"additionalProperties": "true"}]}}}
+UNIONS = {"properties": {"a": {}, "b": {"anyOf": [{"additionalProperties": True}]}}}
 # Each key has the fields that a release stored, and those after the migration.
 CHANGES: dict[str, tuple[Object, Object]] = {
     "apiextensions.k8s.io/customresourcedefinitions/a": (
         {"spec": {"versions": [{"subresources": {"status": True}}]}},
         {"spec": {"versions": [{"subresources": {"status": {}}}]}},
+    ),
+    "apiextensions.k8s.io/customresourcedefinitions/b": (
+        {"spec": {"versions": [{"schema": {"openAPIV3Schema": SCALARS}}]}},
+        {"spec": {"versions": [{"schema": {"openAPIV3Schema": UNIONS}}]}},
     ),
     "configmaps/n/a": ({"binaryData": {"k": "YW\r\nJj"}}, {"binaryData": {"k": "YWJj"}}),
     "controllers/n/a": ({"spec": {"replicas": 3 << 30}}, {"spec": {"replicas": MAX_INT32}}),
