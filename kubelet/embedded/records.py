@@ -15,6 +15,7 @@ import functools
 import json
 import os
 import shutil
+import signal
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -28,6 +29,8 @@ ABOUT = "about.json"
 NETWORK = "network.json"
 STOPPED = "stopped"
 FORMAT = 2
+# The fields that the first format did not have. `Records.load` adds them.
+_NOT_IN_FORMAT_1: dict[str, Any] = {"trees": {}, "stop_signal": signal.SIGTERM}
 
 
 def _read(path: Path) -> dict[str, Any]:
@@ -139,7 +142,7 @@ class Container(Record):
     @property
     def trees(self) -> dict[str, Path]:
         """The unpacked images that the container uses, by the names in its request."""
-        return {name: Path(path) for name, path in self.about.get("trees", {}).items()}
+        return {name: Path(path) for name, path in self.about["trees"].items()}
 
     @property
     def tree(self) -> Path:
@@ -207,7 +210,7 @@ class Records:
             about = _read(directory / ABOUT)
             if about:
                 made = pb.ContainerConfig.FromString((directory / CONFIG).read_bytes())
-                self.containers[directory.name] = Container(directory, about, made)
+                self.containers[directory.name] = Container(directory, _NOT_IN_FORMAT_1 | about, made)
 
     def _directories(self, kind: str) -> list[Path]:
         parent_dir = self.root / kind

@@ -375,7 +375,7 @@ class EmbeddedRuntime:
         ):
             raise RuntimeFailure(f"container {container_id} is still being started")
         if grace > 0 and container.state == pb.CONTAINER_RUNNING:
-            await self._signal(container, container.about.get("stop_signal", signal.SIGTERM), grace)
+            await self._signal(container, container.about["stop_signal"], grace)
         if container.state == pb.CONTAINER_RUNNING:
             await self._signal(container, signal.SIGKILL, KILL_TIMEOUT)
         if container.state == pb.CONTAINER_RUNNING:

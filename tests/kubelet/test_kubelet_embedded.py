@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import signal
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
@@ -21,10 +22,24 @@ from kubelet.embedded.crilog import LINE_LIMIT, Lines
 from kubelet.embedded.endpoint import parse_endpoint
 from kubelet.embedded.images import ImageStore
 from kubelet.embedded.network import Bridge, PodLink
+from kubelet.embedded.records import Records
 from tests.kubelet import containerd
 from tests.support.netns import namespace
 
 NOW = 1_700_000_000_123_456_789
+
+
+def test_a_container_of_the_first_format_gets_the_newer_fields(tmp_path: Path) -> None:
+    about = {"created_at": NOW, "sandbox": "s", "log": "", "image": "i"}
+    Records(tmp_path).add_container("old", pb.ContainerConfig(), about)
+    Records(tmp_path).add_container(
+        "new", pb.ContainerConfig(), about | {"trees": {"i": "/t"}, "stop_signal": 3}
+    )
+    records = Records(tmp_path)
+    records.load()
+    assert records.trees_in_use() == {Path("/t")}
+    signals = {name: each.about["stop_signal"] for name, each in records.containers.items()}
+    assert signals == {"old": signal.SIGTERM, "new": signal.SIGQUIT}
 
 
 # -- logs
