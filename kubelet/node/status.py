@@ -166,14 +166,24 @@ def runtime_problems(status: pb.RuntimeStatus | None, relisting: bool) -> list[s
     return problems
 
 
+_PRESSURES = {
+    ("MemoryPressure", "True"): ("KubeletHasInsufficientMemory", "kubelet has insufficient memory available"),
+    ("MemoryPressure", "False"): ("KubeletHasSufficientMemory", "kubelet has sufficient memory available"),
+    ("DiskPressure", "True"): ("KubeletHasDiskPressure", "kubelet has disk pressure"),
+    ("DiskPressure", "False"): ("KubeletHasNoDiskPressure", "kubelet has no disk pressure"),
+    ("PIDPressure", "True"): ("KubeletHasInsufficientPID", "kubelet has insufficient PID available"),
+    ("PIDPressure", "False"): ("KubeletHasSufficientPID", "kubelet has sufficient PID available"),
+}
+
+
 def conditions(
     pressures: Collection[str], problems: Sequence[str], old: Sequence[Mapping[str, Any]], now: float
 ) -> list[Object]:
     """The kubelet's conditions. A transition time changes only when the condition's status does."""
-    made = [
-        _pressure("MemoryPressure", "MemoryPressure" in pressures, "Memory", "memory available"),
-        _pressure("DiskPressure", "DiskPressure" in pressures, "Disk", "no disk pressure"),
-        _pressure("PIDPressure", "PIDPressure" in pressures, "PID", "PID available"),
+    made: list[Object] = [
+        {"type": kind, "status": status, "reason": reason, "message": message}
+        for (kind, status), (reason, message) in _PRESSURES.items()
+        if status == str(kind in pressures)
     ]
     if problems:
         text = f"[{', '.join(problems)}]" if len(problems) > 1 else problems[0]
@@ -210,23 +220,6 @@ def changes(old: Sequence[Mapping[str, Any]], new: Sequence[Mapping[str, Any]]) 
         for condition in new
         if before.get(condition["type"]) != condition["status"]
     ]
-
-
-def _pressure(kind: str, low: bool, what: str, fine: str) -> Object:
-    if low:
-        reason, message = (
-            f"KubeletHasInsufficient{what}",
-            f"kubelet has insufficient {what.lower()} available",
-        )
-        if what == "Disk":
-            reason, message = "KubeletHasDiskPressure", "kubelet has disk pressure"
-        return {"type": kind, "status": "True", "reason": reason, "message": message}
-    reason = "KubeletHasNoDiskPressure" if what == "Disk" else f"KubeletHasSufficient{what}"
-    return {"type": kind, "status": "False", "reason": reason, "message": f"kubelet has {_fine(what, fine)}"}
-
-
-def _fine(what: str, fine: str) -> str:
-    return fine if what == "Disk" else f"sufficient {fine}"
 
 
 def image_list(images: Sequence[pb.Image], most: int) -> list[Object]:

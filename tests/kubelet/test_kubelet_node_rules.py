@@ -84,6 +84,7 @@ def test_a_heartbeat_is_no_change() -> None:
     [
         (["MemoryPressure"], [], "HasInsufficientMemory", "kubelet has insufficient memory available"),
         (["DiskPressure"], [], "HasDiskPressure", "kubelet has disk pressure"),
+        (["PIDPressure"], [], "HasInsufficientPID", "kubelet has insufficient PID available"),
         ([], ["one"], "NotReady", "one"),
         ([], ["one", "two"], "NotReady", "[one, two]"),
     ],
