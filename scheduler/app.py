@@ -51,11 +51,12 @@ from kubeclient.rest import RestClient
 from scheduler import metrics
 from scheduler.cluster import Cluster
 from scheduler.columns import Columns
-from scheduler.config import ConfigError, Configuration, default_profile, load
+from scheduler.config import Configuration, default_profile, load
 from scheduler.devices.inventory import Inventory
 from scheduler.explain import Archive
 from scheduler.framework import Profile
 from scheduler.loop import SchedulingLoop
+from scheduler.pluginargs import ConfigError
 from scheduler.podinfo import PodInfo, pod_key
 from scheduler.queue import SchedulingQueue
 from scheduler.resourcemetrics import WithResourceMetrics

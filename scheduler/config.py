@@ -17,6 +17,7 @@ from componentbase.flags import parse_duration
 from kubeclient import leaderelection
 from scheduler import pernode, pluginargs
 from scheduler.framework import POINTS, Plugin, Profile
+from scheduler.pluginargs import ConfigError, integer
 from scheduler.plugins import PLUGINS
 from scheduler.queue import INITIAL_BACKOFF, MAXIMUM_BACKOFF
 
@@ -81,10 +82,6 @@ _IDLE_POINTS: Mapping[str, Collection[str]] = {
 }
 
 
-class ConfigError(ValueError):
-    """The configuration is unusable; the text names the field."""
-
-
 @dataclass(frozen=True, slots=True)
 class LeaderElection:
     """The `leaderElection` of the configuration. Durations are in seconds."""
@@ -135,10 +132,10 @@ def parse(document: Mapping[str, Any]) -> Configuration:
         )
     if document.get("extenders"):
         raise ConfigError("extenders: not supported by this scheduler")
-    _integer(document, "parallelism", 16, 1)
-    _integer(document, "percentageOfNodesToScore", 0, 0, 100)
-    initial = _integer(document, "podInitialBackoffSeconds", int(INITIAL_BACKOFF), 1)
-    longest = _integer(document, "podMaxBackoffSeconds", int(MAXIMUM_BACKOFF), initial)
+    integer(document, "parallelism", 16, 1)
+    integer(document, "percentageOfNodesToScore", 0, 0, 100)
+    initial = integer(document, "podInitialBackoffSeconds", int(INITIAL_BACKOFF), 1)
+    longest = integer(document, "podMaxBackoffSeconds", int(MAXIMUM_BACKOFF), initial)
     connection = _connection(document.get("clientConnection") or {})
     return Configuration(
         _profiles(document.get("profiles") or [{}]),
@@ -157,20 +154,11 @@ def _notes(document: Mapping[str, Any]) -> tuple[str, ...]:
     return tuple(f"{name} changes nothing: {_NO_EFFECT[name]}" for name in given)
 
 
-def _integer(
-    entry: Mapping[str, Any], name: str, default: int, low: int, high: int = 2**31 - 1, where: str = ""
-) -> int:
-    try:
-        return pluginargs.integer(entry, name, default, low, high, where)
-    except pluginargs.ArgsError as error:
-        raise ConfigError(str(error)) from None
-
-
 def _connection(entry: Mapping[str, Any]) -> Mapping[str, Any]:
     """The `clientConnection`. The client sends JSON, whichever encoding of the API the file names."""
     if (entry.get("contentType") or "") not in _MEDIA_TYPES:
         raise ConfigError(f"clientConnection.contentType: unknown media type {entry['contentType']!r}")
-    _integer(entry, "burst", 0, 0, where="clientConnection.")
+    integer(entry, "burst", 0, 0, where="clientConnection.")
     return entry
 
 
@@ -216,7 +204,7 @@ def _profiles(entries: Sequence[Mapping[str, Any]]) -> tuple[Profile, ...]:
 
 
 def _profile(entry: Mapping[str, Any], where: str) -> Profile:
-    _integer(entry, "percentageOfNodesToScore", 0, 0, 100, f"{where}.")
+    integer(entry, "percentageOfNodesToScore", 0, 0, 100, f"{where}.")
     sets = entry.get("plugins") or {}
     for point in _GROUP_POINTS:
         if (sets.get(point) or {}).get("enabled"):
@@ -254,7 +242,7 @@ def _instances(items: Sequence[Mapping[str, Any]], where: str) -> dict[str, Plug
             raise ConfigError(f"{here}.name: repeated config for plugin {name!r}")
         try:
             made[name] = pluginargs.make(name, item.get("args") or {})
-        except pluginargs.ArgsError as error:
+        except ConfigError as error:
             raise ConfigError(f"{here}.args ({name}): {error}") from None
     return made
 

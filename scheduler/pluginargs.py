@@ -35,27 +35,27 @@ API_VERSION = "kubescheduler.config.k8s.io/v1"
 Args = Mapping[str, Any]
 
 
-class ArgsError(ValueError):
-    """The arguments are unusable; the text names the field below `args`."""
+class ConfigError(ValueError):
+    """The configuration is unusable. The text names the field; that of a plugin is relative to `args`."""
 
 
 def _only(args: Args, where: str, *allowed: str) -> None:
     for name in args:
         if name not in allowed:
-            raise ArgsError(f"{where}{name}: not supported by this scheduler")
+            raise ConfigError(f"{where}{name}: not supported by this scheduler")
 
 
-def integer(args: Args, name: str, default: int, low: int, high: int, where: str = "") -> int:
+def integer(args: Args, name: str, default: int, low: int, high: int = 2**31 - 1, where: str = "") -> int:
     value = default if args.get(name) is None else args[name]
     if not isinstance(value, int) or isinstance(value, bool) or not low <= value <= high:
-        raise ArgsError(f"{where}{name}: must be an integer from {low} to {high}")
+        raise ConfigError(f"{where}{name}: must be an integer from {low} to {high}")
     return value
 
 
 def _texts(args: Args, name: str, where: str = "") -> list[str]:
     value = args.get(name) or []
     if not isinstance(value, list) or not all(isinstance(item, str) for item in value):
-        raise ArgsError(f"{where}{name}: must be a list of texts")
+        raise ConfigError(f"{where}{name}: must be a list of texts")
     return value
 
 
@@ -65,9 +65,9 @@ def _seconds(args: Args, name: str, least: float) -> float | None:
     try:
         seconds = parse_duration(str(args[name]))
     except ValueError as error:
-        raise ArgsError(f"{name}: {error}") from None
+        raise ConfigError(f"{name}: {error}") from None
     if seconds < least:
-        raise ArgsError(f"{name}: must be at least {least:g}s")
+        raise ConfigError(f"{name}: must be at least {least:g}s")
     return seconds
 
 
@@ -77,7 +77,7 @@ def _resources(items: Any, where: str) -> tuple[tuple[str, int], ...]:
         here = f"{where}[{index}]."
         _only(item, here, "name", "weight")
         if not item.get("name"):
-            raise ArgsError(f"{here}name: required")
+            raise ConfigError(f"{here}name: required")
         out.append((item["name"], integer(item, "weight", 0, 0, 100, here) or 1))
     return tuple(out)
 
@@ -92,7 +92,7 @@ def _shape(args: Args) -> RequestedToCapacityRatio:
         utilization = integer(point, "utilization", 0, 0, 100, here)
         points.append((utilization, integer(point, "score", 0, 0, 10, here)))
     if not points or any(a[0] >= b[0] for a, b in pairwise(points)):
-        raise ArgsError(f"{where}shape: needs points of rising utilization")
+        raise ConfigError(f"{where}shape: needs points of rising utilization")
     return RequestedToCapacityRatio(tuple(points))
 
 
@@ -107,15 +107,15 @@ def _fit(args: Args) -> Plugin:
         "RequestedToCapacityRatio": lambda: _shape(wanted.get("requestedToCapacityRatio") or {}),
     }
     if kind not in strategies:
-        raise ArgsError(f"scoringStrategy.type: unknown strategy {kind!r}")
+        raise ConfigError(f"scoringStrategy.type: unknown strategy {kind!r}")
     if kind != "RequestedToCapacityRatio" and wanted.get("requestedToCapacityRatio") is not None:
-        raise ArgsError(f"scoringStrategy.requestedToCapacityRatio: cannot be set with the type {kind}")
+        raise ConfigError(f"scoringStrategy.requestedToCapacityRatio: cannot be set with the type {kind}")
     for field in ("ignoredResources", "ignoredResourceGroups"):
         for index, name in enumerate(_texts(args, field)):
             for problem in meta.qualified_name(name):
-                raise ArgsError(f"{field}[{index}]: {problem}")
+                raise ConfigError(f"{field}[{index}]: {problem}")
             if field == "ignoredResourceGroups" and "/" in name:
-                raise ArgsError(f"{field}[{index}]: a group is only the part of a name before the '/'")
+                raise ConfigError(f"{field}[{index}]: a group is only the part of a name before the '/'")
     default = [{"name": "cpu"}, {"name": "memory"}]
     return ResourcesFit(
         strategies[kind](),
@@ -131,9 +131,9 @@ def _balanced(args: Args) -> Plugin:
     names: list[str] = []
     for index, (name, weight) in enumerate(_resources(items, "resources")):
         if name in names:
-            raise ArgsError(f"resources[{index}].name: {name!r} is repeated")
+            raise ConfigError(f"resources[{index}].name: {name!r} is repeated")
         if weight != 1:
-            raise ArgsError(f"resources[{index}].weight: must be 1")
+            raise ConfigError(f"resources[{index}].weight: must be 1")
         names.append(name)
     return BalancedAllocation(tuple(names))
 
@@ -168,15 +168,15 @@ def _check_node_term(term: Args, where: str) -> None:
             values = _texts(requirement, "values", here)
             compares = requirement.get("operator") in ("Gt", "Lt")
             if compares and any(selectors.parse_integer(value) is None for value in values):
-                raise ArgsError(f"{here}values: the operators Gt and Lt need an integer")
+                raise ConfigError(f"{here}values: the operators Gt and Lt need an integer")
     for cause in validate_node_term(term, where, strict=True):
-        raise ArgsError(f"{cause.field}: {cause.message}")
+        raise ConfigError(f"{cause.field}: {cause.message}")
 
 
 def _inter_pod_affinity(args: Args) -> Plugin:
     _only(args, "", "hardPodAffinityWeight", "ignorePreferredTermsOfExistingPods")
     if not isinstance(args.get("ignorePreferredTermsOfExistingPods"), bool | None):
-        raise ArgsError("ignorePreferredTermsOfExistingPods: must be true or false")
+        raise ConfigError("ignorePreferredTermsOfExistingPods: must be true or false")
     return InterPodAffinity(
         integer(args, "hardPodAffinityWeight", 1, 0, 100),
         ignore_preferred=bool(args.get("ignorePreferredTermsOfExistingPods")),
@@ -188,15 +188,15 @@ def _topology_spread(args: Args) -> Plugin:
     kind = args.get("defaultingType") or "System"
     given = args.get("defaultConstraints") or ()
     if kind == "System" and given:
-        raise ArgsError("defaultConstraints: cannot be set with defaultingType System")
+        raise ConfigError("defaultConstraints: cannot be set with defaultingType System")
     if kind not in ("System", "List"):
-        raise ArgsError(f"defaultingType: unknown type {kind!r}")
+        raise ConfigError(f"defaultingType: unknown type {kind!r}")
     if kind == "System":
         return TopologySpread(SYSTEM_DEFAULTS)
     pairs = [(item.get("topologyKey"), item.get("whenUnsatisfiable")) for item in given]
     for index, pair in enumerate(pairs):
         if pair in pairs[:index]:
-            raise ArgsError(f"defaultConstraints[{index}]: topologyKey and whenUnsatisfiable are repeated")
+            raise ConfigError(f"defaultConstraints[{index}]: topologyKey and whenUnsatisfiable are repeated")
     return TopologySpread(tuple(_default(item, i) for i, item in enumerate(given)), system=False)
 
 
@@ -205,12 +205,12 @@ def _default(item: Args, index: int) -> Spread:
     policies = ("nodeAffinityPolicy", "nodeTaintsPolicy")
     _only(item, where, "maxSkew", "topologyKey", "whenUnsatisfiable", "minDomains", *policies)
     if not item.get("topologyKey"):
-        raise ArgsError(f"{where}topologyKey: required")
+        raise ConfigError(f"{where}topologyKey: required")
     for problem in meta.qualified_name(item["topologyKey"]):
-        raise ArgsError(f"{where}topologyKey: {problem}")
+        raise ConfigError(f"{where}topologyKey: {problem}")
     mode = item.get("whenUnsatisfiable")
     if mode not in ("DoNotSchedule", "ScheduleAnyway"):
-        raise ArgsError(f"{where}whenUnsatisfiable: unknown value {mode!r}")
+        raise ConfigError(f"{where}whenUnsatisfiable: unknown value {mode!r}")
     integer(item, "maxSkew", 0, 1, 2**31 - 1, where)
     integer(item, "minDomains", 1, 1, 2**31 - 1, where)
     return compile_spread(cast("TopologySpreadConstraint", item), {})
@@ -222,7 +222,7 @@ def _preemption(args: Args) -> Plugin:
     percentage = integer(args, "minCandidateNodesPercentage", usual.percentage, 0, 100)
     absolute = integer(args, "minCandidateNodesAbsolute", usual.absolute, 0, 2**31 - 1)
     if percentage == absolute == 0:
-        raise ArgsError("minCandidateNodesPercentage: cannot be 0 if minCandidateNodesAbsolute is 0 too")
+        raise ConfigError("minCandidateNodesPercentage: cannot be 0 if minCandidateNodesAbsolute is 0 too")
     return DefaultPreemption(percentage, absolute)
 
 
@@ -252,11 +252,11 @@ MAKERS: Mapping[str, Callable[[Args], Plugin]] = {
 
 
 def make(name: str, args: Args) -> Plugin:
-    """A plugin with these arguments; raises ArgsError."""
+    """A plugin with these arguments; raises ConfigError."""
     if name not in MAKERS:
-        raise ArgsError("this plugin takes no arguments")
+        raise ConfigError("this plugin takes no arguments")
     expected = {"apiVersion": API_VERSION, "kind": f"{name}Args"}
     for field, value in expected.items():
         if args.get(field, value) != value:
-            raise ArgsError(f"{field}: must be {value}")
+            raise ConfigError(f"{field}: must be {value}")
     return MAKERS[name]({key: value for key, value in args.items() if key not in expected})

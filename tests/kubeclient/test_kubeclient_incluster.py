@@ -10,7 +10,7 @@ from controllers.flags import declare_flags
 from kubeclient import transport
 from kubeclient.manager import process
 from scheduler import app
-from scheduler.config import ConfigError
+from scheduler.pluginargs import ConfigError
 
 
 @pytest.fixture(autouse=True)

@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 
 from scheduler import app
-from scheduler.config import API_VERSION, ConfigError, Configuration, load, parse
+from scheduler.config import API_VERSION, Configuration, load, parse
+from scheduler.pluginargs import ConfigError
 
 BASE = {"apiVersion": API_VERSION, "kind": "KubeSchedulerConfiguration"}
 

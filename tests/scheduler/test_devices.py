@@ -194,7 +194,7 @@ def test_filter_timeout_sets_the_budget() -> None:
         plugin: Any = pluginargs.make("DynamicResources", {"filterTimeout": timeout})
         assert reason in plugin.filter(hidden, nodes, nodes.every).reasons(0)[0]
     for timeout in ("-1s", "soon"):
-        with pytest.raises(pluginargs.ArgsError, match="filterTimeout"):
+        with pytest.raises(pluginargs.ConfigError, match="filterTimeout"):
             pluginargs.make("DynamicResources", {"filterTimeout": timeout})
 
 

@@ -10,9 +10,10 @@ import pytest
 
 from scheduler import pluginargs
 from scheduler.columns import Columns
-from scheduler.config import API_VERSION, ConfigError, parse
+from scheduler.config import API_VERSION, parse
 from scheduler.core import decide, explain
 from scheduler.framework import Profile
+from scheduler.pluginargs import ConfigError
 from scheduler.plugins.resources_fit import RequestedToCapacityRatio
 from scheduler.podinfo import compile_pod
 from tests.scheduler.objects import node, pod
@@ -198,6 +199,6 @@ def test_what_is_wrong_is_named(name: str, args: dict[str, Any], named: str) -> 
     ],
 )
 def test_what_kube_scheduler_refuses_is_refused(plugin: str, args: dict[str, Any], named: str) -> None:
-    with pytest.raises(pluginargs.ArgsError) as refused:
+    with pytest.raises(ConfigError) as refused:
         pluginargs.make(plugin, args)
     assert named in str(refused.value)
