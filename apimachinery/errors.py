@@ -6,7 +6,8 @@ Reasons and codes are those of `StatusReason` in `meta/v1`. The functions return
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import contextlib
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -190,6 +191,16 @@ def is_already_exists(error: BaseException) -> bool:
 
 def is_conflict(error: BaseException) -> bool:
     return isinstance(error, StatusError) and error.reason == "Conflict"
+
+
+@contextlib.contextmanager
+def ignoring(*expected: Callable[[StatusError], bool]) -> Iterator[None]:
+    """Like `contextlib.suppress`, for the errors that a test such as `is_not_found` recognizes."""
+    try:
+        yield
+    except StatusError as error:
+        if not any(test(error) for test in expected):
+            raise
 
 
 def is_gone(error: BaseException) -> bool:

@@ -107,6 +107,11 @@ def revision_of(obj: AnyObject) -> int:
     return int(meta(obj).get("resourceVersion") or 0)
 
 
+def preconditions(obj: AnyObject) -> dict[str, str]:
+    """The fields that restrict a patch or a delete to exactly this version of the object."""
+    return {"uid": uid(obj), "resourceVersion": meta(obj)["resourceVersion"]}
+
+
 def is_terminating(obj: AnyObject) -> bool:
     """True once deletion was requested."""
     return bool(meta(obj).get("deletionTimestamp"))
@@ -257,6 +262,13 @@ def set_condition_once(conditions: Sequence[ObjectT], new: ObjectT) -> list[Obje
     return set_condition(conditions, new)
 
 
+def set_condition_at(conditions: Sequence[ObjectT], new: ObjectT, now: float) -> list[ObjectT]:
+    """Like `set_condition`, with a `lastTransitionTime` that changes only when the status does."""
+    old = find_condition(conditions, new["type"])
+    since = old.get("lastTransitionTime") if old and old.get("status") == new["status"] else format_time(now)
+    return set_condition(conditions, edited(new, lastTransitionTime=since))
+
+
 def drop_condition(conditions: Sequence[ObjectT], kind: str) -> list[ObjectT]:
     return [c for c in conditions if c.get("type") != kind]
 
@@ -271,6 +283,14 @@ def edited(obj: ObjectT, **parts: Any) -> ObjectT:
 
 def with_status(obj: ObjectT, new_status: AnyObject) -> ObjectT:
     return edited(obj, status=new_status)
+
+
+def with_metadata(obj: ObjectT, **fields: object) -> ObjectT:
+    return edited(obj, metadata={**meta(obj), **fields})
+
+
+def without_finalizer(obj: ObjectT, finalizer: str) -> ObjectT:
+    return with_metadata(obj, finalizers=[each for each in finalizers(obj) if each != finalizer])
 
 
 def scaled_value(value: int | str | None, total: int, *, round_up: bool) -> int:

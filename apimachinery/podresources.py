@@ -78,6 +78,12 @@ def supported_for_pods(name: str) -> bool:
     return name in COMPUTE or name.startswith(HUGE_PAGES)
 
 
+def containers_of(spec: AnyObject) -> list[Container]:
+    """Init containers, then containers, then ephemeral ones."""
+    kinds = ("initContainers", "containers", "ephemeralContainers")
+    return [container for kind in kinds for container in spec.get(kind) or ()]
+
+
 def is_sidecar(init_container: AnyObject) -> bool:
     """True for an init container that keeps running."""
     return init_container.get("restartPolicy") == "Always"

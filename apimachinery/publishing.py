@@ -10,10 +10,8 @@ is published in three steps:
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from apimachinery import objects as o
-from apimachinery.objects import AnyObject, Object
+from apimachinery.objects import AnyObject
 
 ASSIGNED = "hardway.dev/AddressAssigned"  # its message is the address
 BALANCER_ERROR = "LoadBalancerPortsError"  # Kubernetes defines this type for cloud providers
@@ -41,10 +39,3 @@ def is_open(service: AnyObject, address: str) -> bool:
     """Return True if the gateway has confirmed this address, and not one that the Service had earlier."""
     found = o.condition(service, BALANCER_ERROR) or {}
     return found.get("status") == "False" and found.get("message", "").startswith(open_message(address))
-
-
-def with_condition(conditions: Sequence[Object], new: Object, now: float) -> list[Object]:
-    """Return the conditions with `new` set. It keeps the old transition time if its status is the same."""
-    old = o.find_condition(conditions, new["type"]) or {}
-    since = old.get("lastTransitionTime") if old.get("status") == new["status"] else None
-    return o.set_condition(conditions, {**new, "lastTransitionTime": since or o.format_time(now)})

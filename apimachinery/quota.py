@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from apimachinery import objects as o
 from apimachinery import podresources, qos, quantity
 from apimachinery.objects import AnyObject, Object
+from apimachinery.persistentvolumes import CLASS_ANNOTATION
 from apimachinery.quantity import ZERO, Quantity
 
 Usage = dict[str, Quantity]
@@ -20,7 +21,6 @@ _PLAIN = ("cpu", "memory", "ephemeral-storage")
 DEVICES_SUFFIX = ".deviceclass.resource.k8s.io/devices"
 MAX_DEVICES = 32  # in one ResourceClaim
 CLASS_SUFFIX = ".storageclass.storage.k8s.io/"
-BETA_CLASS = "volume.beta.kubernetes.io/storage-class"
 
 
 def add(one: Usage, other: Mapping[str, Quantity]) -> Usage:
@@ -158,7 +158,7 @@ def claim_usage(claim: Object) -> Usage:
     amounts = [quantity.parse(text) for text in (requested, given) if text is not None]
     if amounts:
         out["requests.storage"] = max(amounts)
-    name = o.annotations_of(claim).get(BETA_CLASS) or o.spec(claim).get("storageClassName")
+    name = o.annotations_of(claim).get(CLASS_ANNOTATION) or o.spec(claim).get("storageClassName")
     if name:
         out[f"{name}{CLASS_SUFFIX}persistentvolumeclaims"] = ONE
         if amounts:

@@ -78,7 +78,7 @@ class Strategy:
     rules for metadata are generic.
 
     - `default` sets missing fields, after the defaults of the schema.
-    - `prepare_*` drop fields that the client cannot set.
+    - `prepare_*` drop fields that the client cannot set. The registry has already kept spec and status apart.
     - `validate` yields the faults of an object, with Kubernetes' field paths. It runs at each update too.
     - `revalidate` takes its place at an update, if a kind has rules that hold only for new objects.
     - `validate_update` yields the faults of a change, such as that of an immutable field.
@@ -245,6 +245,10 @@ class Scheme:
 
     def resource(self, group: str, version: str, resource: str) -> Kind | None:
         return self._by_resource.get((group, version, resource))
+
+    def built_in(self, group: str, resource: str) -> Kind:
+        """Version v1 of a resource that the server cannot do without. Raises KeyError."""
+        return self._by_resource[group, "v1", resource]
 
     def kind(self, group: str, version: str, kind: str) -> Kind | None:
         return self._by_kind.get((group, version, kind))

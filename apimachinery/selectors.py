@@ -105,7 +105,6 @@ class _Parser:
     """A recursive descent parser for one label selector."""
 
     def __init__(self, text: str) -> None:
-        self._text = text
         self._tokens = list(_tokens(text))
         self._at = 0
 
@@ -271,7 +270,7 @@ def validate_label_selector(selector: Mapping[str, Any], path: str) -> Iterator[
     """The rules for a `metav1.LabelSelector` field."""
     yield from meta.validate_labels(selector.get("matchLabels") or {}, f"{path}.matchLabels")
     for at, expression in enumerate(selector.get("matchExpressions") or ()):
-        yield from _validate_expression(expression, f"{path}.matchExpressions[{at}]")
+        yield from validate_expression(expression, f"{path}.matchExpressions[{at}]")
 
 
 def validate_operator(operator: str, values: Sequence[str], path: str) -> Iterator[Cause]:
@@ -287,7 +286,7 @@ def validate_operator(operator: str, values: Sequence[str], path: str) -> Iterat
         yield field.invalid(f"{path}.operator", operator, "not a valid selector operator")
 
 
-def _validate_expression(expression: Mapping[str, Any], path: str) -> Iterator[Cause]:
+def validate_expression(expression: Mapping[str, Any], path: str) -> Iterator[Cause]:
     values = expression.get("values") or ()
     yield from validate_operator(expression.get("operator", ""), values, path)
     for text in meta.qualified_name(expression.get("key", "")):

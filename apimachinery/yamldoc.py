@@ -29,11 +29,6 @@ def load(content: bytes) -> Any:
     return next(iter(_read(content, 1)[0]), None)
 
 
-def load_all(content: bytes) -> list[Any]:
-    """All documents of a file that are not empty. Raises ValueError."""
-    return [document for document in _read(content, None)[0] if document is not None]
-
-
 def _read(content: bytes, limit: int | None) -> tuple[list[Any], tuple[str, ...]]:
     from apimachinery import yamlvalues
 

@@ -156,8 +156,7 @@ class Access:
             [key for name in files for key in tokens.load_public_keys(name)]
         )
         audiences = values.api_audiences or values.service_account_issuer
-        secrets = self.scheme.resource("", "v1", "secrets")
-        assert secrets is not None
+        secrets = self.scheme.built_in("", "secrets")
         self.last_uses = LastUses(self.registry, secrets)
         legacy = LegacyTokens(self.token_keys, self._find, self.last_uses.note)
         return tokens.Verifier(

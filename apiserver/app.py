@@ -237,8 +237,7 @@ class Server:
     def _guarded(self, resources: Resources) -> leaseholder.Handler:
         if self.values.read_only:
             return readonly.only_reads(resources)
-        leases = self.scheme.resource("coordination.k8s.io", "v1", "leases")
-        assert leases is not None
+        leases = self.scheme.built_in("coordination.k8s.io", "leases")
         return leaseholder.only_for_holders(resources, leases, self.registry.reader)
 
     def _token_requests(self) -> TokenRequests:

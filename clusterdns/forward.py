@@ -17,6 +17,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from apimachinery.ipfamilies import host_port
 from clusterdns import config, metrics, wire
 from componentbase import listening, udp
 
@@ -128,7 +129,7 @@ class Forwarder:
                     self._suspect(upstream)
                     continue
                 seconds = time.monotonic() - started
-                metrics.count_forwarded(metrics.address_label(*upstream), wire.rcode_of(response), seconds)
+                metrics.count_forwarded(host_port(*upstream), wire.rcode_of(response), seconds)
                 return query[:2] + response[2:]
         raise NoUpstream(reason)
 
@@ -151,9 +152,7 @@ class Forwarder:
                 response = await self._exchange(upstream, query, tcp)
         except (NoUpstream, OSError, asyncio.IncompleteReadError) as error:
             cause = "i/o timeout" if isinstance(error, TimeoutError) else str(error).lower()
-            raise NoUpstream(
-                f"read {'tcp' if tcp else 'udp'} {metrics.address_label(*upstream)}: {cause}"
-            ) from None
+            raise NoUpstream(f"read {'tcp' if tcp else 'udp'} {host_port(*upstream)}: {cause}") from None
         del self._failed_checks[upstream]
         return response
 
@@ -201,7 +200,7 @@ class Forwarder:
             await self._ask(upstream, wire.question(".", "NS"), self.options.protocol == "tcp")
         except NoUpstream:
             self._failed_checks[upstream] += 1
-            metrics.count_failed_check(metrics.address_label(*upstream))
+            metrics.count_failed_check(host_port(*upstream))
             if not self._is_down(upstream):
                 self._suspect(upstream)
 
@@ -229,7 +228,7 @@ class Forwarder:
             log.error(
                 "the upstream servers forward to this one: forwarding is off", extra={"to": self._upstreams}
             )
-            self._loop = Loop(self._probe, metrics.address_label(*listening.host_and_port(sender)))
+            self._loop = Loop(self._probe, host_port(*listening.host_and_port(sender)))
             self._upstreams = []
         return True
 

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from prometheus_client import Counter, Histogram
 
+from apimachinery.ipfamilies import host_port
 from componentbase import metrics
 
 _SIZES = (0, 100, 200, 300, 400, 511, 1023, 2047, 4095, 8291, 16e3, 32e3, 48e3, 64e3)
@@ -78,12 +79,8 @@ _forward_failures = metrics.counter(
 )
 
 
-def address_label(host: str, port: int) -> str:
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
-
-
 def server_label(host: str, port: int) -> str:
-    return "dns://" + address_label("" if host == "0.0.0.0" else host, port)
+    return "dns://" + host_port("" if host == "0.0.0.0" else host, port)
 
 
 def count_forwarded(to: str, rcode: str, seconds: float) -> None:

@@ -204,7 +204,7 @@ class Records:
             if headless and not endpoints:
                 # As in CoreDNS, a headless service without endpoints has no name.
                 return None
-            addresses = [each.ip for each in endpoints] if headless else _cluster_ips(spec)
+            addresses = [each.ip for each in endpoints] if headless else cluster_ips(spec)
             if kind == "SRV":
                 return self._srv(name, service, endpoints, None)
             return self._addresses(name, addresses, kind)
@@ -311,7 +311,7 @@ class Records:
         return Record(name, kind, data, self._ttl)
 
 
-def _cluster_ips(spec: ServiceSpec) -> list[str]:
+def cluster_ips(spec: ServiceSpec) -> list[str]:
     return [ip for ip in spec.get("clusterIPs") or [spec.get("clusterIP", "")] if ip and ip != "None"]
 
 

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 import socket
 from typing import Literal
 
 from apimachinery.errors import StatusError
 from componentbase.backoff import Backoff
+from componentbase.tasks import wait_at_most
 from kubeclient.events import NORMAL, WARNING, EventRecorder
 from kubeclient.resources import CONFIGMAPS
 from kubeclient.rest import ConnectionFailed, RestClient
@@ -42,9 +42,7 @@ async def record_events(status: CorefileStatus, client: RestClient, configmap: s
     async with client, asyncio.TaskGroup() as group:
         group.create_task(recorder.run(), name="events")
         while True:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(REPEAT if status.error else None):
-                    await status.changed.wait()
+            await wait_at_most(REPEAT if status.error else None, status.changed)
             try:
                 # `kubectl describe` finds events by the object's uid.
                 subject = await client.get(CONFIGMAPS, name, namespace)

@@ -9,6 +9,7 @@ from typing import Any
 from apimachinery.api import EndpointSlice, Pod, Service
 from apimachinery.objects import AnyObject
 from clusterdns import metrics
+from clusterdns.records import cluster_ips
 from kubeclient.informer import Informer, InformerFactory
 from kubeclient.resources import ENDPOINTSLICES, NAMESPACES, PODS, SERVICES
 from kubeclient.triggertime import trigger_time
@@ -16,11 +17,6 @@ from kubeclient.triggertime import trigger_time
 _SERVICE_LABEL = "kubernetes.io/service-name"
 _HEADLESS_LABEL = "service.kubernetes.io/headless"
 _RUNNING = "status.phase!=Succeeded,status.phase!=Failed,status.phase!=Unknown"
-
-
-def _cluster_ips(service: Service) -> Iterable[str]:
-    spec = service["spec"]
-    return [ip for ip in spec.get("clusterIPs") or [spec.get("clusterIP", "")] if ip and ip != "None"]
 
 
 def _addresses(each: EndpointSlice) -> Iterable[str]:
@@ -50,7 +46,7 @@ class InformerView:
         self._services = factory.informer(SERVICES)
         self._slices = factory.informer(ENDPOINTSLICES)
         self._namespaces = factory.informer(NAMESPACES)
-        self._services.add_index("ip", _cluster_ips)
+        self._services.add_index("ip", lambda service: cluster_ips(service["spec"]))
         self._slices.add_index("ip", _addresses)
         self._slices.add_index("service", _owner)
         self._version = 0

@@ -142,6 +142,13 @@ async def deadline(seconds: float, what: str) -> AsyncIterator[None]:
         raise
 
 
+async def wait_at_most(seconds: float | None, event: asyncio.Event) -> None:
+    """Wait until the event is set or the time is over. None means no limit."""
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            await event.wait()
+
+
 def threads(count: int, name: str) -> ThreadPoolExecutor:
     """A pool whose threads already run, since the machine may refuse new ones later. Raises OSError."""
     pool = ThreadPoolExecutor(count, thread_name_prefix=name)

@@ -114,12 +114,8 @@ class TokensController(Controller):
         annotations = o.annotations_of(secret)
         account = await self._live_account(o.namespace(secret), annotations[ACCOUNT])
         if account is None or annotations.get(ACCOUNT_UID) not in (None, "", o.uid(account)):
-            version = {"uid": o.uid(secret), "resourceVersion": o.meta(secret)["resourceVersion"]}
-            await ignore_not_found(
-                self.client.delete(
-                    SECRETS, o.name(secret), o.namespace(secret), options={"preconditions": version}
-                )
-            )
+            version = o.preconditions(secret)
+            await ignore_not_found(self.client.delete_object(SECRETS, secret, preconditions=version))
             return None
         whole = completed(secret, account, self.key, self.ctx.options.root_ca_pem)
         if whole is not None:

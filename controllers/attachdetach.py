@@ -23,7 +23,8 @@ from apimachinery.api import (
     VolumeAttachment,
     VolumeAttachmentSpec,
 )
-from apimachinery.objects import AnyObject, ObjectT
+from apimachinery.objects import AnyObject
+from apimachinery.persistentvolumes import refers_to
 from componentbase.csi.volumes import CSI, ISCSI, State, driver_and_handle, plugin_of
 from componentbase.log import V2
 from controllers import pods
@@ -31,10 +32,9 @@ from controllers.runtime import Context, Controller, ignore_not_found, in_namesp
 from controllers.volumeprotection import claims_of
 from controllers.volumes import attachments
 from controllers.volumes.attachments import Record, Step, key_of, next_step
-from controllers.volumes.model import refers_to
+from kubeclient.manager.loops import ignore_already_exists
 from kubeclient.resources import (
     CSIDRIVERS,
-    GVR,
     NODES,
     PERSISTENTVOLUMECLAIMS,
     PERSISTENTVOLUMES,
@@ -92,7 +92,7 @@ class AttachDetachController(Controller):
         self._observe(key, node, records)
         if any(next_step(record) in (Step.DETACH, Step.FORGET) for record in records.values()):
             # The kubelet may have reported a mount that the cache does not show yet.
-            node = await self._read(NODES, key)
+            node = await ignore_not_found(self.client.get(NODES, key))
             self._observe(key, node, records)
 
         # A disk leaves the list before it is detached. If the kubelet claims it first, this write fails.
@@ -120,15 +120,9 @@ class AttachDetachController(Controller):
             if record.has_attacher:
                 # The cache may lack one that was just created, perhaps by a request without a response.
                 cached = None if record.is_detaching else self.attachments.store.get(record.key)
-                record.attachment = cached or await self._read(VOLUMEATTACHMENTS, record.key)
-
-    async def _read(self, gvr: GVR[ObjectT], name: str) -> ObjectT | None:
-        try:
-            return await self.client.get(gvr, name)
-        except errors.StatusError as error:
-            if errors.is_not_found(error):
-                return None
-            raise
+                record.attachment = cached or await ignore_not_found(
+                    self.client.get(VOLUMEATTACHMENTS, record.key)
+                )
 
     def _observe(self, node_name: str, node: Node | None, records: Records) -> None:
         """Update the records. It never waits, so two nodes cannot both find a disk free."""
@@ -196,8 +190,7 @@ class AttachDetachController(Controller):
         disks = sorted(record.disk for record in records.values() if attachments.is_listed(record))
         if node is not None and disks != attachments.listed(node):
             entries = [{"name": disk, "devicePath": ""} for disk in disks]
-            status = {**o.status(node), "volumesAttached": entries}
-            await self.client.update(NODES, o.with_status(node, status), subresource="status")
+            await self.client.update_status(NODES, node, {**o.status(node), "volumesAttached": entries})
 
     async def _take_steps(self, node_name: str, node: Node | None, records: Records) -> None:
         """One disk whose request is refused does not hold up the others."""
@@ -231,11 +224,8 @@ class AttachDetachController(Controller):
         record.attached = State.UNCERTAIN
         fields = {"volumeName": volume_name, "node": node_name}
         self.log.log(V2, "attacherDetacher.AttachVolume started", extra=fields)
-        try:
-            await self.client.create(VOLUMEATTACHMENTS, {"metadata": {"name": record.key}, "spec": spec})
-        except errors.StatusError as error:
-            if not errors.is_already_exists(error):
-                raise
+        attachment = {"metadata": {"name": record.key}, "spec": spec}
+        await ignore_already_exists(self.client.create(VOLUMEATTACHMENTS, attachment))
 
     async def _detach(self, record: Record, node_name: str) -> None:
         record.is_detaching = True
@@ -248,8 +238,7 @@ class AttachDetachController(Controller):
                 "attacherDetacher.DetachVolume started by force: it may be mounted", extra=fields
             )
         if record.attachment is not None:
-            options = {"preconditions": {"uid": o.uid(record.attachment)}}
-            await ignore_not_found(self.client.delete(VOLUMEATTACHMENTS, record.key, options=options))
+            await ignore_not_found(self.client.delete_object(VOLUMEATTACHMENTS, record.attachment))
 
     # -- events ----------------------------------------------------------------------------------------------
 

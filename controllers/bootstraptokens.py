@@ -155,10 +155,7 @@ class TokenCleaner(Controller):
         if left > 0:
             return left
         log.info("Deleting a bootstrap token that has expired", extra={"secret": key})
-        options = {"preconditions": {"uid": o.uid(secret)}}
-        await ignore_not_found(
-            self.client.delete(SECRETS, o.name(secret), o.namespace(secret), options=options)
-        )
+        await ignore_not_found(self.client.delete_object(SECRETS, secret))
         return None
 
     def _on_secret(self, secret: Secret) -> None:

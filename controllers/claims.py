@@ -23,12 +23,14 @@ import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from http import HTTPStatus
-from typing import Generic
+from typing import Any, Generic
 
 from apimachinery import errors, objects
 from apimachinery.objects import AnyObject, Object, ObjectT
+from apimachinery.selectors import LabelSelector, label_selector_from
 from componentbase.log import V2, kobj
-from controllers.runtime import ignore_not_found
+from controllers.runtime import Controller, claimable, ignore_not_found, in_namespace
+from kubeclient.informer import Informer
 from kubeclient.resources import GVR
 from kubeclient.rest import STRATEGIC, RestClient
 
@@ -48,6 +50,25 @@ class Claims(Generic[ObjectT]):
 
 def _always_eligible(_: AnyObject) -> bool:
     return True
+
+
+def selector_of(owner: AnyObject) -> LabelSelector:
+    return label_selector_from(objects.spec(owner).get("selector"))
+
+
+def enqueue_adopters(
+    controller: Controller, owners: Informer[Any], selector: Callable[[Any], LabelSelector] = selector_of
+) -> Callable[[AnyObject], None]:
+    """Return a handler that enqueues every owner that selects an orphan. The first one to sync adopts it."""
+
+    def handle(orphan: AnyObject) -> None:
+        if objects.is_terminating(orphan):
+            return
+        for owner in in_namespace(owners, objects.namespace(orphan)):
+            if selector(owner).matches(objects.labels(orphan)):
+                controller.enqueue(owner)
+
+    return handle
 
 
 def compute_claims(
@@ -88,14 +109,19 @@ class Claimer(Generic[ObjectT]):
 
     client: RestClient
     owner_gvr: GVR
-    dependent_gvr: GVR[ObjectT]
+    dependents: Informer[ObjectT]
     finalizer: str = ""  # for adopted objects: a Job must count each of its pods before it vanishes
     eligible: Predicate[ObjectT] = _always_eligible
 
     async def claim(
-        self, owner: AnyObject, matches: Predicate[ObjectT], candidates: Iterable[ObjectT]
+        self, owner: AnyObject, selector: LabelSelector, is_member: Predicate[ObjectT] = _always_eligible
     ) -> list[ObjectT]:
         """Adopt and release. Returns the objects that the owner has afterwards."""
+
+        def matches(candidate: ObjectT) -> bool:
+            return selector.matches(objects.labels(candidate)) and is_member(candidate)
+
+        candidates = claimable(self.dependents, owner)
         claims = compute_claims(owner, self.owner_gvr.kind, matches, candidates, self.eligible)
         owned = list(claims.keep)
         if claims.adopt and await self._can_adopt(owner):
@@ -142,7 +168,9 @@ class Claimer(Generic[ObjectT]):
         name = objects.name(dependent)
         namespace = objects.namespace(dependent)
         try:
-            return await self.client.patch(self.dependent_gvr, name, patch, namespace, content_type=STRATEGIC)
+            return await self.client.patch(
+                self.dependents.gvr, name, patch, namespace, content_type=STRATEGIC
+            )
         except errors.StatusError as error:
             invalid = error.code == HTTPStatus.UNPROCESSABLE_ENTITY
             if invalid or errors.is_not_found(error) or errors.is_conflict(error):
@@ -150,4 +178,8 @@ class Claimer(Generic[ObjectT]):
             raise
 
     def _log_fields(self, owner: AnyObject, dependent: ObjectT) -> dict[str, str]:
-        return {"kind": self.dependent_gvr.kind, "object": kobj(dependent), "controller": objects.name(owner)}
+        return {
+            "kind": self.dependents.gvr.kind,
+            "object": kobj(dependent),
+            "controller": objects.name(owner),
+        }

@@ -20,6 +20,7 @@ from componentbase.clock import Clock
 from controllers.runtime import gather_limited
 from kubeclient.http1.message import NotSent, Request, Response, Transport
 from kubeclient.http1.pool import LIMIT, take_slot
+from kubeclient.manager.loops import ignore_already_exists
 from kubeclient.resources import SERVICEACCOUNTS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubeclient.transport import Target, open_transport
@@ -177,8 +178,4 @@ async def _ensure_accounts(root: RestClient, accounts: Collection[str], clock: C
 
 async def _make_account(root: RestClient, name: str) -> None:
     body = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": name}}
-    try:
-        await root.create(SERVICEACCOUNTS, body, NAMESPACE)
-    except errors.StatusError as error:
-        if not errors.is_already_exists(error):
-            raise
+    await ignore_already_exists(root.create(SERVICEACCOUNTS, body, NAMESPACE))

@@ -21,6 +21,7 @@ from apimachinery.api import (
 )
 from apimachinery.objects import AnyObject, Object
 from controllers import pods
+from controllers.claims import selector_of
 from controllers.discovery import fetch_resources
 from controllers.podgc import patch_status
 from controllers.runtime import SETTLE_RETRY, Context, Controller, ignore_not_found, in_namespace
@@ -135,19 +136,10 @@ def _conditions(
     pdb: PodDisruptionBudget, generation: int, reason: str, message: str, now: float
 ) -> list[Condition]:
     value = str(reason == "SufficientPods")
-    old = o.status(pdb).get("conditions") or []
-    found = o.find_condition(old, "DisruptionAllowed") or {}
-    same = found.get("status") == value
-    new: Condition = {
-        "type": "DisruptionAllowed",
-        "status": value,
-        "reason": reason,
-        "message": message,
-        "lastTransitionTime": found["lastTransitionTime"] if same else o.format_time(now),
-    }
+    new: Condition = {"type": "DisruptionAllowed", "status": value, "reason": reason, "message": message}
     if generation:
         new["observedGeneration"] = generation
-    return o.set_condition(old, new)
+    return o.set_condition_at(o.status(pdb).get("conditions") or (), new, now)
 
 
 def stale_target_in(pod: Pod, now: float) -> float | None:
@@ -219,10 +211,7 @@ class DisruptionController(Controller):
 
         An eviction in the meantime causes a conflict.
         """
-        if status == o.status(pdb):
-            return
-        call = self.client.update(PODDISRUPTIONBUDGETS, o.with_status(pdb, status), subresource="status")
-        if written := await ignore_not_found(call):
+        if written := await self.write_status(PODDISRUPTIONBUDGETS, pdb, status):
             self.written.wrote(o.key(pdb), written)
 
     # -- the pods and their controllers ----------------------------------------------------------------------
@@ -232,7 +221,7 @@ class DisruptionController(Controller):
 
         An empty selector selects all in the namespace, a null one none.
         """
-        selector = selectors.label_selector_from(o.spec(pdb).get("selector"))
+        selector = selector_of(pdb)
         everyone = in_namespace(self.pods, o.namespace(pdb))
         return [pod for pod in everyone if selector.matches(o.labels(pod))]
 
@@ -302,7 +291,7 @@ class DisruptionController(Controller):
 
     def _on_pod(self, pod: Pod) -> None:
         for pdb in in_namespace(self.budgets, o.namespace(pod)):
-            if selectors.label_selector_from(o.spec(pdb).get("selector")).matches(o.labels(pod)):
+            if selector_of(pdb).matches(o.labels(pod)):
                 self.enqueue(pdb)
         if o.condition_status(pod, "DisruptionTarget") == "True":
             self.queue.add(POD + o.key(pod))

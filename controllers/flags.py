@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 from componentbase import commonflags, tracingflags, wellknown
 from componentbase.flags import Flags, Values
@@ -41,6 +43,11 @@ def declare_flags() -> Flags:
     return flags
 
 
+def _option(declare: Callable[[str, Any, str], None], name: str, help: str) -> None:
+    """Declare a flag whose default is the field of the same name in Options."""
+    declare(name, getattr(DEFAULTS, name.replace("-", "_")), help)
+
+
 def _declare_not_implemented(flags: Flags) -> None:
     flags.ignore(
         commonflags.GO_TUNING,
@@ -71,11 +78,7 @@ def _declare_signing(flags: Flags) -> None:
     for part, signer in SIGNERS.items():
         flags.string(f"cluster-signing-{part}-cert-file", "", f"CA certificate of {signer} alone.")
         flags.string(f"cluster-signing-{part}-key-file", "", "Its key.")
-    flags.duration(
-        "cluster-signing-duration",
-        DEFAULTS.cluster_signing_duration,
-        "Maximum lifetime of a signed certificate.",
-    )
+    _option(flags.duration, "cluster-signing-duration", "Maximum lifetime of a signed certificate.")
     flags.string("service-account-private-key-file", "", "Key that signs tokens in Secrets.")
     flags.duration(
         "legacy-service-account-token-clean-up-period",
@@ -85,102 +88,59 @@ def _declare_signing(flags: Flags) -> None:
 
 
 def _declare_concurrency(flags: Flags) -> None:
-    flags.integer("concurrent-replicaset-syncs", DEFAULTS.concurrent_replicaset_syncs, "Workers.")
-    flags.integer("concurrent-rc-syncs", DEFAULTS.concurrent_rc_syncs, "Workers.")
-    flags.integer("concurrent-deployment-syncs", DEFAULTS.concurrent_deployment_syncs, "Workers.")
-    flags.integer("concurrent-daemonset-syncs", DEFAULTS.concurrent_daemonset_syncs, "Workers.")
-    flags.integer("concurrent-statefulset-syncs", DEFAULTS.concurrent_statefulset_syncs, "Workers.")
-    flags.integer("concurrent-job-syncs", DEFAULTS.concurrent_job_syncs, "Workers.")
-    flags.integer("concurrent-cron-job-syncs", DEFAULTS.concurrent_cron_job_syncs, "Workers.")
-    flags.integer(
-        "concurrent-ttl-after-finished-syncs", DEFAULTS.concurrent_ttl_after_finished_syncs, "Workers."
-    )
-    flags.integer("concurrent-resource-quota-syncs", DEFAULTS.concurrent_resource_quota_syncs, "Workers.")
-    flags.duration(
-        "resource-quota-sync-period",
-        DEFAULTS.resource_quota_sync_period,
-        "Maximum time between checks of a quota.",
-    )
-    flags.integer(
-        "concurrent-serviceaccount-token-syncs", DEFAULTS.concurrent_serviceaccount_token_syncs, "Workers."
-    )
-    syncs = DEFAULTS.mirroring_concurrent_service_endpoint_syncs
-    flags.integer("mirroring-concurrent-service-endpoint-syncs", syncs, "Workers.")
+    _option(flags.integer, "concurrent-replicaset-syncs", "Workers.")
+    _option(flags.integer, "concurrent-rc-syncs", "Workers.")
+    _option(flags.integer, "concurrent-deployment-syncs", "Workers.")
+    _option(flags.integer, "concurrent-daemonset-syncs", "Workers.")
+    _option(flags.integer, "concurrent-statefulset-syncs", "Workers.")
+    _option(flags.integer, "concurrent-job-syncs", "Workers.")
+    _option(flags.integer, "concurrent-cron-job-syncs", "Workers.")
+    _option(flags.integer, "concurrent-ttl-after-finished-syncs", "Workers.")
+    _option(flags.integer, "concurrent-resource-quota-syncs", "Workers.")
+    _option(flags.duration, "resource-quota-sync-period", "Maximum time between checks of a quota.")
+    _option(flags.integer, "concurrent-serviceaccount-token-syncs", "Workers.")
+    _option(flags.integer, "mirroring-concurrent-service-endpoint-syncs", "Workers.")
     most = DEFAULTS.mirroring_max_endpoints_per_subset
     flags.integer("mirroring-max-endpoints-per-subset", most, "1 to 1000.")
-    flags.integer("concurrent-endpoint-syncs", DEFAULTS.concurrent_endpoint_syncs, "Workers.")
-    flags.integer("concurrent-service-endpoint-syncs", DEFAULTS.concurrent_service_endpoint_syncs, "Workers.")
-    flags.integer("concurrent-namespace-syncs", DEFAULTS.concurrent_namespace_syncs, "Workers.")
-    flags.integer("concurrent-gc-syncs", DEFAULTS.concurrent_gc_syncs, "Workers.")
-    flags.integer("concurrent-ephemeralvolume-syncs", DEFAULTS.concurrent_ephemeralvolume_syncs, "Workers.")
-    flags.duration(
-        "pvclaimbinder-sync-period",
-        DEFAULTS.pvclaimbinder_sync_period,
-        "Maximum time between checks of a pending claim.",
-    )
+    _option(flags.integer, "concurrent-endpoint-syncs", "Workers.")
+    _option(flags.integer, "concurrent-service-endpoint-syncs", "Workers.")
+    _option(flags.integer, "concurrent-namespace-syncs", "Workers.")
+    _option(flags.integer, "concurrent-gc-syncs", "Workers.")
+    _option(flags.integer, "concurrent-ephemeralvolume-syncs", "Workers.")
+    _option(flags.duration, "pvclaimbinder-sync-period", "Maximum time between checks of a pending claim.")
     flags.integer("max-endpoints-per-slice", DEFAULTS.max_endpoints_per_slice, "1 to 1000.")
-    flags.integer(
-        "terminated-pod-gc-threshold",
-        DEFAULTS.terminated_pod_gc_threshold,
-        "Finished pods to keep; <= 0: all.",
-    )
+    _option(flags.integer, "terminated-pod-gc-threshold", "Finished pods to keep; <= 0: all.")
 
 
 def _declare_autoscaling(flags: Flags) -> None:
-    syncs = DEFAULTS.concurrent_horizontal_pod_autoscaler_syncs
-    flags.integer("concurrent-horizontal-pod-autoscaler-syncs", syncs, "Workers.")
-    prefix = "horizontal-pod-autoscaler"
-    flags.duration(
-        f"{prefix}-sync-period",
-        DEFAULTS.horizontal_pod_autoscaler_sync_period,
-        "Time between checks of the metrics.",
-    )
-    flags.duration(
-        f"{prefix}-downscale-stabilization",
-        DEFAULTS.horizontal_pod_autoscaler_downscale_stabilization,
+    _option(flags.integer, "concurrent-horizontal-pod-autoscaler-syncs", "Workers.")
+    _option(flags.duration, "horizontal-pod-autoscaler-sync-period", "Time between checks of the metrics.")
+    _option(
+        flags.duration,
+        "horizontal-pod-autoscaler-downscale-stabilization",
         "Time for which a higher recommendation counts.",
     )
-    flags.number(f"{prefix}-tolerance", DEFAULTS.horizontal_pod_autoscaler_tolerance, "Deviation to ignore.")
-    flags.duration(
-        f"{prefix}-cpu-initialization-period",
-        DEFAULTS.horizontal_pod_autoscaler_cpu_initialization_period,
+    _option(flags.number, "horizontal-pod-autoscaler-tolerance", "Deviation to ignore.")
+    _option(
+        flags.duration,
+        "horizontal-pod-autoscaler-cpu-initialization-period",
         "Time after a pod's start in which CPU may be ignored.",
     )
-    flags.duration(
-        f"{prefix}-initial-readiness-delay",
-        DEFAULTS.horizontal_pod_autoscaler_initial_readiness_delay,
+    _option(
+        flags.duration,
+        "horizontal-pod-autoscaler-initial-readiness-delay",
         "Changes of readiness in it count as the first.",
     )
 
 
 def _declare_nodes(flags: Flags) -> None:
-    flags.duration("node-monitor-period", DEFAULTS.node_monitor_period, "Time between checks of all nodes.")
-    flags.duration(
-        "node-monitor-grace-period",
-        DEFAULTS.node_monitor_grace_period,
-        "Time without heartbeats until a node is lost.",
-    )
-    flags.duration(
-        "node-startup-grace-period",
-        DEFAULTS.node_startup_grace_period,
-        "Time to the first heartbeat of a new node.",
-    )
-    flags.number("node-eviction-rate", DEFAULTS.node_eviction_rate, "Nodes per second in a healthy zone.")
-    flags.number(
-        "secondary-node-eviction-rate",
-        DEFAULTS.secondary_node_eviction_rate,
-        "Nodes per second in an unhealthy zone.",
-    )
-    flags.integer(
-        "large-cluster-size-threshold",
-        DEFAULTS.large_cluster_size_threshold,
-        "Number of nodes from which a zone is large.",
-    )
-    flags.number(
-        "unhealthy-zone-threshold",
-        DEFAULTS.unhealthy_zone_threshold,
-        "Fraction of lost nodes that makes a zone unhealthy.",
-    )
+    _option(flags.duration, "node-monitor-period", "Time between checks of all nodes.")
+    _option(flags.duration, "node-monitor-grace-period", "Time without heartbeats until a node is lost.")
+    _option(flags.duration, "node-startup-grace-period", "Time to the first heartbeat of a new node.")
+    _option(flags.number, "node-eviction-rate", "Nodes per second in a healthy zone.")
+    _option(flags.number, "secondary-node-eviction-rate", "Nodes per second in an unhealthy zone.")
+    _option(flags.integer, "large-cluster-size-threshold", "Number of nodes from which a zone is large.")
+    _option(flags.number, "unhealthy-zone-threshold", "Fraction of lost nodes that makes a zone unhealthy.")
     flags.boolean("allocate-node-cidrs", DEFAULTS.allocate_node_cidrs, "Give every node a pod CIDR.")
     flags.string("cluster-cidr", "", "CIDR of all pods, or one of each IP family.")
     flags.string("service-cluster-ip-range", "", "Range of cluster IPs, which no node gets.")

@@ -6,16 +6,15 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Any, cast
 
-from apimachinery import errors, objects, selectors
+from apimachinery import objects
 from apimachinery.api import ControllerRevision, OwnerReference, PodTemplateSpec
 from apimachinery.kinds.pod.defaults import default_template
 from apimachinery.objects import AnyObject, Object
 from apimachinery.schema import responses
 from apimachinery.schema.units import POD_TEMPLATE
-from controllers.claims import Claimer
 from controllers.hashing import template_hash
-from controllers.runtime import claimable, ignore_not_found
-from kubeclient.informer import Informer
+from controllers.runtime import ignore_not_found
+from kubeclient.manager.loops import ignore_already_exists
 from kubeclient.manager.written import Written
 from kubeclient.resources import CONTROLLERREVISIONS, GVR, STATEFULSETS
 from kubeclient.rest import RestClient
@@ -145,17 +144,6 @@ class NameCollision(Exception):
     """Another revision has this name but other data: the owner's collisionCount has to grow."""
 
 
-async def claim(
-    client: RestClient, informer: Informer[ControllerRevision], owner: AnyObject, gvr: GVR
-) -> list[ControllerRevision]:
-    """The owner's revisions. It adopts those that a predecessor has orphaned."""
-    selector = selectors.label_selector_from(objects.spec(owner).get("selector"))
-    claimer: Claimer[ControllerRevision] = Claimer(client, gvr, CONTROLLERREVISIONS)
-    return await claimer.claim(
-        owner, lambda revision: selector.matches(objects.labels(revision)), claimable(informer, owner)
-    )
-
-
 async def ensure_current(
     client: RestClient, owner: AnyObject, gvr: GVR, history: History
 ) -> ControllerRevision:
@@ -170,11 +158,8 @@ async def ensure_current(
             return history.current
         return await client.update(CONTROLLERREVISIONS, {**history.current, "revision": history.raise_to})
     body = build_revision(owner, gvr, history.number)
-    try:
-        return await client.create(CONTROLLERREVISIONS, body, objects.namespace(owner))
-    except errors.StatusError as error:
-        if not errors.is_already_exists(error):
-            raise
+    if created := await ignore_already_exists(client.create(CONTROLLERREVISIONS, body)):
+        return created
     found = await client.get(CONTROLLERREVISIONS, objects.name(body), objects.namespace(owner))
     if found.get("data") == body["data"]:  # whoever owns it: another hash would restart all pods
         return found
@@ -184,9 +169,5 @@ async def ensure_current(
 async def drop_surplus(client: RestClient, owner: AnyObject, history: History, written: Written) -> None:
     """The next sync has to wait for `written`, or it would count these again and delete too many."""
     for revision in history.surplus:
-        options = {"preconditions": {"uid": objects.uid(revision)}}
-        request = client.delete(
-            CONTROLLERREVISIONS, objects.name(revision), objects.namespace(revision), options=options
-        )
-        await ignore_not_found(request)
+        await ignore_not_found(client.delete_object(CONTROLLERREVISIONS, revision))
         written.deleted(objects.key(owner), revision)

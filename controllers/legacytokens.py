@@ -150,8 +150,5 @@ class LegacyTokenCleaner(Periodic):
     async def _delete(self, secret: Secret) -> None:
         """Delete only this version: a token that was used or unmarked in the meantime stays."""
         self.log.info("token deleted: nobody missed it", extra={"secret": o.key(secret)})
-        version = {"uid": o.uid(secret), "resourceVersion": o.meta(secret)["resourceVersion"]}
-        options = {"preconditions": version}
-        await ignore_not_found(
-            self.client.delete(SECRETS, o.name(secret), o.namespace(secret), options=options)
-        )
+        version = o.preconditions(secret)
+        await ignore_not_found(self.client.delete_object(SECRETS, secret, preconditions=version))

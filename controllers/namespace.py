@@ -72,17 +72,13 @@ def compute_conditions(
     """All five conditions of a terminating namespace, with the texts of Kubernetes."""
     out = list(old)
     for kind, (bad, good_reason, good, bad_reason, text) in _outcomes(found).items():
-        before = o.find_condition(out, kind)
         fresh: NamespaceCondition = {
             "type": kind,
             "status": "True" if bad else "False",
             "reason": bad_reason if bad else good_reason,
             "message": text if bad else good,
-            "lastTransitionTime": o.format_time(now),
         }
-        if before is not None and before.get("status") == fresh["status"]:
-            fresh["lastTransitionTime"] = before.get("lastTransitionTime") or o.format_time(now)
-        out = o.set_condition(out, fresh)
+        out = o.set_condition_at(out, fresh, now)
     return out
 
 
@@ -243,13 +239,8 @@ class NamespaceController(Controller):
             await ignore_not_found(self.client.delete(gvr, o.name(item), namespace, options=background))
 
     async def _write_conditions(self, namespace: Namespace, found: Found) -> None:
-        old = o.status(namespace).get("conditions") or []
-        new = compute_conditions(old, found, self.clock.now())
-        if new != old:
-            status = {**o.status(namespace), "conditions": new}
-            await ignore_not_found(
-                self.client.update(NAMESPACES, o.with_status(namespace, status), subresource="status")
-            )
+        conditions = compute_conditions(o.status(namespace).get("conditions") or [], found, self.clock.now())
+        await self.write_status(NAMESPACES, namespace, {**o.status(namespace), "conditions": conditions})
 
     def _on_namespace(self, namespace: Namespace) -> None:
         if is_due(namespace):

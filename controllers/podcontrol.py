@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from apimachinery import errors, objects
-from apimachinery.api import DeleteOptions, Pod
+from apimachinery.api import Pod
 from apimachinery.objects import AnyObject, ObjectT
 from componentbase.log import V2, kobj
 from controllers import pods
@@ -50,12 +50,9 @@ class PodControl:
             prefix = prefixes[index] if prefixes else ""
             await self._create_pod(owner, templates[index], prefix)
 
-        try:
+        # The owner will be deleted with its namespace, so a retry would be of no use.
+        with errors.ignoring(namespace_terminating):
             await run_with_slow_start(range(len(templates)), create_pod_at)
-        except errors.StatusError as error:
-            # The owner will be deleted with its namespace, so a retry would be of no use.
-            if not namespace_terminating(error):
-                raise
 
     async def delete_pods(self, owner: AnyObject, victims: Sequence[AnyPod]) -> None:
         """Delete the pods concurrently, and raise the first error.
@@ -83,10 +80,8 @@ class PodControl:
     async def _delete_pod(self, owner: AnyObject, pod: AnyPod) -> None:
         self.controller.log.log(V2, "Deleting pod", extra=_log_fields(owner, pod))
         name = objects.name(pod)
-        # The cache lags. If another pod has this name by now, the UID makes the request fail with a conflict.
-        options: DeleteOptions = {"preconditions": {"uid": objects.uid(pod)}}
         try:
-            await self.controller.client.delete(PODS, name, objects.namespace(pod), options=options)
+            await self.controller.client.delete_object(PODS, pod)
         except errors.StatusError as error:
             already_gone = errors.is_not_found(error) or errors.is_conflict(error)
             if not already_gone:

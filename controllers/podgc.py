@@ -79,8 +79,7 @@ async def delete_disrupted(client: RestClient, pod: Pod, reason: str, text: str,
     marked = {**failed_status(pod, reason, text, now), "phase": pods.phase(pod)}
     if await patch_status(client, pod, marked) is None:
         return
-    options = {"preconditions": {"uid": o.uid(pod)}}
-    await ignore_not_found(client.delete(PODS, o.name(pod), o.namespace(pod), options=options))
+    await ignore_not_found(client.delete_object(PODS, pod))
 
 
 async def patch_status(client: RestClient, pod: AnyObject, status: Object) -> Pod | None:
@@ -88,8 +87,10 @@ async def patch_status(client: RestClient, pod: AnyObject, status: Object) -> Po
 
     It is a patch because the bootstrap roles allow no other verb on pods/status.
     """
-    version = {"uid": o.uid(pod), "resourceVersion": o.meta(pod)["resourceVersion"]}
-    body = {"metadata": version, "status": {part: status[part] for part in ("phase", "conditions")}}
+    body = {
+        "metadata": o.preconditions(pod),
+        "status": {part: status[part] for part in ("phase", "conditions")},
+    }
     return await ignore_not_found(
         client.patch(PODS, o.name(pod), body, o.namespace(pod), subresource="status")
     )
@@ -146,7 +147,6 @@ class PodGarbageCollector(Periodic):
                 await self._remove(pod)
 
     async def _remove(self, pod: Pod) -> None:
-        options = {"gracePeriodSeconds": 0, "preconditions": {"uid": o.uid(pod)}}
         where = {"pod": o.key(pod), "node": pods.node_name(pod), "phase": pods.phase(pod)}
         self.log.info("PodGC is force deleting Pod", extra=where)
-        await ignore_not_found(self.client.delete(PODS, o.name(pod), o.namespace(pod), options=options))
+        await ignore_not_found(self.client.delete_object(PODS, pod, gracePeriodSeconds=0))

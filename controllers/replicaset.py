@@ -29,16 +29,13 @@ from apimachinery.api import Pod, ReplicaSet, ReplicaSetCondition, ReplicaSetSta
 from componentbase import features
 from componentbase.log import V2, kobj
 from controllers import pods
-from controllers.claims import Claimer
+from controllers.claims import Claimer, enqueue_adopters
 from controllers.podcontrol import PodControl, enqueue_owner, enqueue_when_available, owner_key
 from controllers.runtime import (
     SETTLE_RETRY,
     Context,
     Controller,
-    claimable,
     controlled,
-    ignore_not_found,
-    in_namespace,
 )
 from kubeclient.informer import Informer
 from kubeclient.resources import GVR, PODS, REPLICASETS, REPLICATIONCONTROLLERS
@@ -229,7 +226,8 @@ class ReplicaSetController(Controller):
     def __init__(self, ctx: Context, *, workers: int) -> None:
         super().__init__(ctx, workers=workers, component=self.account)
         self.replica_sets: Informer[ReplicaSet] = self.watch(self.resource, self.enqueue)
-        self._enqueue_sets_of_pod = enqueue_owner(self, self.resource.kind, self._enqueue_adopters)
+        on_orphan = enqueue_adopters(self, self.replica_sets, self.selector_of)
+        self._enqueue_sets_of_pod = enqueue_owner(self, self.resource.kind, on_orphan)
         self.pods: Informer[Pod] = ctx.informers.informer(PODS)
         self.pods.add_handler(
             on_add=self._enqueue_sets_of_pod,
@@ -238,7 +236,7 @@ class ReplicaSetController(Controller):
         )
         self.written = self.written_to(PODS)
         self.pod_control = PodControl(self, self.resource, self.written)
-        self.claimer: Claimer[Pod] = Claimer(self.client, self.resource, PODS, eligible=pods.is_active)
+        self.claimer = Claimer(self.client, self.resource, self.pods, eligible=pods.is_active)
 
     async def sync(self, key: str) -> float | None:
         """Claim a ReplicaSet's pods, create or delete pods as needed, and update its status
@@ -252,7 +250,7 @@ class ReplicaSetController(Controller):
         if not self.written.settled(key):
             return SETTLE_RETRY
 
-        owned = await self._claim_pods(replica_set)
+        owned = await self.claimer.claim(replica_set, self.selector_of(replica_set))
         enqueue_when_available(self, replica_set, owned)
 
         may_scale_down = len(owned) > objects.replicas(replica_set)
@@ -271,16 +269,6 @@ class ReplicaSetController(Controller):
 
     def selector_of(self, replica_set: ReplicaSet) -> selectors.LabelSelector:
         return selectors.label_selector_from(objects.spec(replica_set).get("selector") or {})
-
-    async def _claim_pods(self, replica_set: ReplicaSet) -> list[Pod]:
-        """Adopt matching orphans, release pods that no longer match, and return the pods that
-        the set owns.
-        """
-        selector = self.selector_of(replica_set)
-        candidates = claimable(self.pods, replica_set)
-        return await self.claimer.claim(
-            replica_set, lambda pod: selector.matches(objects.labels(pod)), candidates
-        )
 
     def _list_related_pods(self, replica_set: ReplicaSet) -> list[Pod]:
         """Return the pods of all ReplicaSets with the same owner as this one (`getIndirectlyRelatedPods`)."""
@@ -314,10 +302,7 @@ class ReplicaSetController(Controller):
     ) -> None:
         counts = self.counts_terminating and features.enabled("DeploymentReplicaSetTerminatingReplicas")
         status = compute_status(replica_set, owned, failure, now, count_terminating=counts)
-        if status == objects.status(replica_set):
-            return
-        updated = objects.with_status(replica_set, status)
-        await ignore_not_found(self.client.update(self.resource, updated, subresource="status"))
+        await self.write_status(self.resource, replica_set, status)
 
     # -- from events to keys ---------------------------------------------------------------------------------
 
@@ -342,16 +327,6 @@ class ReplicaSetController(Controller):
         replica_set = self.replica_sets.store.get(key)
         if replica_set is not None:
             self.queue.add_after(key, status_lag(objects.replicas(replica_set)))
-
-    def _enqueue_adopters(self, orphan: Pod) -> None:
-        """Enqueue every ReplicaSet whose selector matches an orphaned pod. The first one to
-        sync adopts it.
-        """
-        if objects.is_terminating(orphan):
-            return
-        for replica_set in in_namespace(self.replica_sets, objects.namespace(orphan)):
-            if self.selector_of(replica_set).matches(objects.labels(orphan)):
-                self.enqueue(replica_set)
 
 
 class ReplicationControllerController(ReplicaSetController):

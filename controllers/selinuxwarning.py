@@ -13,14 +13,14 @@ from typing import ClassVar, NamedTuple
 
 from apimachinery import objects as o
 from apimachinery.api import (
-    Container,
     CSIDriver,
-    EphemeralContainer,
     PersistentVolume,
     PersistentVolumeClaim,
     Pod,
     Volume,
 )
+from apimachinery.persistentvolumes import claim_name
+from apimachinery.podresources import containers_of
 from componentbase import metrics
 from controllers import pods
 from controllers.runtime import Context, Controller, in_namespace
@@ -75,12 +75,7 @@ def label_of(pod: Pod, volume: str) -> str:
     Parts that only the node knows are empty. Raises `MultipleLabels`.
     """
     spec, labels = o.spec(pod), set()
-    every: list[Container | EphemeralContainer] = [
-        *(spec.get("initContainers") or ()),
-        *(spec.get("containers") or ()),
-        *(spec.get("ephemeralContainers") or ()),
-    ]
-    for container in every:
+    for container in containers_of(spec):
         if all(mount["name"] != volume for mount in container.get("volumeMounts") or ()):
             continue
         for context in (container.get("securityContext"), spec.get("securityContext")):
@@ -165,8 +160,7 @@ class SELinuxWarningController(Controller):
 
     def _persistent(self, pod: Pod, volume: Volume) -> PersistentVolume | None:
         """The PersistentVolume behind a pod's volume."""
-        names = claims_of({"metadata": pod["metadata"], "spec": {"volumes": [volume]}})
-        claim = self.claims.store.get(f"{o.namespace(pod)}/{next(names, '')}") or {}
+        claim = self.claims.store.get(f"{o.namespace(pod)}/{claim_name(pod, volume)}") or {}
         return self.volumes.store.get(o.spec(claim).get("volumeName") or "")
 
     def _forget(self, volume: str, pod: str) -> None:

@@ -61,11 +61,8 @@ class ServiceAccountController(Controller):
         if self.accounts.store.get(f"{key}/{DEFAULT}") is not None:
             return None
         body = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": DEFAULT, "namespace": key}}
-        try:
+        with errors.ignoring(errors.is_already_exists, _going_away):
             await self.client.create(SERVICEACCOUNTS, body, key)
-        except errors.StatusError as error:
-            if not errors.is_already_exists(error) and not _going_away(error):
-                raise
         return None
 
 
@@ -87,7 +84,7 @@ class RootCAPublisher(Controller):
             return None
         wanted = root_ca_config_map(key, self.ca_pem)
         current = self.maps.store.get(f"{key}/{ROOT_CA}")
-        try:
+        with errors.ignoring(errors.is_already_exists, _going_away):
             if current is None:
                 await self.client.create(CONFIGMAPS, wanted, key)
             elif current.get("data") != wanted["data"] or not _described(current):
@@ -96,9 +93,6 @@ class RootCAPublisher(Controller):
                 await self.client.update(
                     CONFIGMAPS, {**current, "metadata": metadata, "data": wanted["data"]}
                 )
-        except errors.StatusError as error:
-            if not errors.is_already_exists(error) and not _going_away(error):
-                raise
         return None
 
     def _on_config_map(self, config_map: ConfigMap) -> None:

@@ -35,7 +35,7 @@ class SliceWriter:
 
         A terminating namespace refuses new slices, which does no harm.
         """
-        try:
+        with errors.ignoring(namespace_terminating):
             for body in plan.create:
                 self.written.wrote(key, await self.client.create(ENDPOINTSLICES, body, namespace))
             for body in plan.update:
@@ -43,6 +43,3 @@ class SliceWriter:
             for existing in plan.delete:
                 await ignore_not_found(self.client.delete(ENDPOINTSLICES, o.name(existing), namespace))
                 self.written.deleted(key, existing)
-        except errors.StatusError as error:
-            if not namespace_terminating(error):
-                raise

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.api import Job
 from componentbase.log import V2
@@ -46,11 +45,6 @@ class TTLAfterFinishedController(Controller):
         if fresh is None or left is None or left > 0:
             return left
         self.log.log(V2, "Cleaning up Job", extra={"job": key})
-        version = {"uid": o.uid(fresh), "resourceVersion": o.meta(fresh)["resourceVersion"]}
-        options = {"propagationPolicy": "Foreground", "preconditions": version}
-        try:
-            await self.client.delete(JOBS, o.name(job), o.namespace(job), options=options)
-        except errors.StatusError as error:
-            if not errors.is_not_found(error):
-                raise
+        options = {"propagationPolicy": "Foreground", "preconditions": o.preconditions(fresh)}
+        await ignore_not_found(self.client.delete_object(JOBS, fresh, **options))
         return None

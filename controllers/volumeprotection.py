@@ -12,6 +12,7 @@ from typing import ClassVar
 from apimachinery import objects as o
 from apimachinery.api import PersistentVolumeClaim, Pod
 from apimachinery.objects import AnyObject
+from apimachinery.persistentvolumes import claim_name
 from apimachinery.volumeprotection import CLAIM_FINALIZER, CLASS_FINALIZER, VOLUME_FINALIZER
 from controllers import pods
 from controllers.runtime import Context, Controller, ignore_not_found, in_namespace
@@ -26,12 +27,10 @@ from kubeclient.rest import RestClient
 
 
 def claims_of(pod: Pod) -> Iterator[str]:
-    """Names of the claims that the pod's volumes use. An ephemeral volume's claim is `<pod>-<volume>`."""
+    """Names of the claims that the pod's volumes use."""
     for volume in o.spec(pod).get("volumes") or ():
-        if volume.get("persistentVolumeClaim"):
-            yield str(volume["persistentVolumeClaim"]["claimName"])
-        elif volume.get("ephemeral") is not None:
-            yield f"{o.name(pod)}-{volume['name']}"
+        if name := claim_name(pod, volume):
+            yield name
 
 
 def uses(pod: Pod, claim: PersistentVolumeClaim) -> bool:
@@ -162,5 +161,4 @@ class ClassProtectionController(Controller):
 
 async def write_finalizers(client: RestClient, gvr: GVR, obj: AnyObject, finalizers: list[str]) -> None:
     """Replace the finalizers by an update, because the roles of these accounts do not allow patch."""
-    body = {**obj, "metadata": {**o.meta(obj), "finalizers": finalizers}}
-    await ignore_not_found(client.update(gvr, body))
+    await ignore_not_found(client.update(gvr, o.with_metadata(obj, finalizers=finalizers)))

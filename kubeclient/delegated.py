@@ -69,8 +69,8 @@ class Remembered:
         until, value = self.held.get(key, (0.0, None))
         return value if until > self.monotonic() else None
 
-    def put(self, key: object, value: Any) -> None:
-        self.held[key] = (self.monotonic() + TTL, value)
+    def put(self, key: object, value: Any, seconds: float = TTL) -> None:
+        self.held[key] = (self.monotonic() + seconds, value)
         self.held.move_to_end(key)
         while len(self.held) > CACHE:
             self.held.popitem(last=False)
@@ -123,17 +123,9 @@ class Delegated:
         return User(identity.common_name, (*identity.organizations, "system:authenticated"))
 
     async def _review_token(self, token: str) -> User | None:
-        known: User | None = self._users.get(token)
-        if known is not None:
-            return known
-        review = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
-        status = await send_review(self._client, TOKENREVIEWS, review)
-        if not status.get("authenticated"):
-            return None
-        held = status.get("user") or {}
-        extra = tuple((key.lower(), tuple(values)) for key, values in (held.get("extra") or {}).items())
-        user = User(held.get("username", ""), tuple(held.get("groups") or ()), held.get("uid", ""), extra)
-        self._users.put(token, user)
+        user: User | None = self._users.get(token)
+        if user is None and (user := await review_token(self._client, token)):
+            self._users.put(token, user)
         return user
 
     async def allowed(
@@ -160,6 +152,17 @@ class Delegated:
         decision = bool(status.get("allowed")), str(status.get("reason") or "")
         self._decisions.put(key, decision)
         return decision
+
+
+async def review_token(client: RestClient, token: str) -> User | None:
+    """The owner of a token; None if the token is not valid. Raises StatusError, ConnectionFailed."""
+    review = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
+    status = await send_review(client, TOKENREVIEWS, review)
+    if not status.get("authenticated"):
+        return None
+    held = status.get("user") or {}
+    extra = tuple((key.lower(), tuple(values)) for key, values in (held.get("extra") or {}).items())
+    return User(held.get("username", ""), tuple(held.get("groups") or ()), held.get("uid", ""), extra)
 
 
 async def send_review(client: RestClient, gvr: GVR, review: Object) -> Object:

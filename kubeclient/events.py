@@ -20,7 +20,7 @@ from typing import Any, ClassVar, Protocol, TypeVar
 
 from apimachinery import meta
 from apimachinery import objects as o
-from apimachinery.errors import StatusError, is_not_found
+from apimachinery.errors import StatusError, ignoring, is_not_found
 from apimachinery.objects import AnyObject, Object
 from componentbase import metrics
 from componentbase.clock import Clock, RealClock
@@ -241,14 +241,11 @@ class Outbox:
         event = outcome.event
         metadata = event["metadata"]
         if outcome.patch is not None:
-            try:
+            with ignoring(is_not_found):
                 await self._client.patch(
                     self._gvr, metadata["name"], outcome.patch, metadata["namespace"], content_type=STRATEGIC
                 )
                 return
-            except StatusError as error:
-                if not is_not_found(error):
-                    raise
         # The event is new, or has expired in etcd.
         await self._client.create(self._gvr, event)
 

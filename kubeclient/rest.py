@@ -13,7 +13,6 @@ import asyncio
 import gc
 import logging
 import random
-import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,7 +22,7 @@ from urllib.parse import urlencode, urlsplit
 
 import orjson
 
-from apimachinery import errors
+from apimachinery import errors, objects
 from apimachinery.errors import StatusError
 from apimachinery.objects import AnyObject, Decoded, ObjectT
 from componentbase import tracing, version
@@ -132,21 +131,14 @@ class RestClient:
         ]
 
     @classmethod
-    def from_kubeconfig(
-        cls, path: str | Path, *, user_agent: str = "hardway", qps: float = 0, burst: int = 0
-    ) -> Self:
+    def from_kubeconfig(cls, path: str | Path, *, user_agent: str = "hardway") -> Self:
         """A client for the current context. Raises pki.kubeconfig.KubeconfigError, OSError, ssl.SSLError."""
-        return cls(transports.from_kubeconfig(path), user_agent=user_agent, qps=qps, burst=burst)
+        return cls(transports.from_kubeconfig(path), user_agent=user_agent)
 
     @classmethod
-    def in_cluster(cls, *, user_agent: str = "hardway", qps: float = 0, burst: int = 0) -> Self:
-        """A client with the pod's service account. Raises NotInCluster."""
-        return cls(transports.in_cluster(time.monotonic), user_agent=user_agent, qps=qps, burst=burst)
-
-    @classmethod
-    def connect(cls, kubeconfig: str, *, user_agent: str, qps: float = 0, burst: int = 0) -> Self:
+    def connect(cls, kubeconfig: str, *, user_agent: str) -> Self:
         """A client from a kubeconfig. With the empty path, it is the pod's service account."""
-        return cls(transports.load(kubeconfig), user_agent=user_agent, qps=qps, burst=burst)
+        return cls(transports.load(kubeconfig), user_agent=user_agent)
 
     async def __aenter__(self) -> Self:
         if self._transport is None:
@@ -230,6 +222,10 @@ class RestClient:
         path = gvr.path(metadata.get("namespace"), metadata["name"], subresource)
         return await self._call("PUT", path, params, obj)
 
+    async def update_status(self, gvr: GVR[ObjectT], obj: AnyObject, status: AnyObject) -> ObjectT:
+        """Replace the status of the version of `obj` that was read."""
+        return await self.update(gvr, objects.with_status(obj, status), subresource="status")
+
     async def patch(
         self,
         gvr: GVR[ObjectT],
@@ -252,6 +248,11 @@ class RestClient:
         Returns the object, or a Status once it is deleted.
         """
         return await self._call("DELETE", gvr.path(namespace, name), None, _delete_options(options))
+
+    async def delete_object(self, gvr: GVR, obj: AnyObject, **options: object) -> dict[str, Any]:
+        """Delete this very object. If another one has its name by now, the UID causes a conflict."""
+        options = {"preconditions": {"uid": objects.uid(obj)}, **options}
+        return await self.delete(gvr, objects.name(obj), objects.namespace(obj), options=options)
 
     async def delete_collection(
         self,

@@ -98,10 +98,6 @@ class Store(Generic[ObjectT]):
         """The number of objects that `by_index` would return, without the cost of listing them."""
         return len(self._indexes[name].keys_by_value.get(value, ()))
 
-    def index_values(self, name: str) -> _List[str]:
-        """The values under which at least one object is filed."""
-        return list(self._indexes[name].keys_by_value)
-
     # -- writing: only the store's reflector does this -------------------------------------------------------
 
     def put(self, obj: ObjectT) -> ObjectT | None:

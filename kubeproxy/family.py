@@ -48,11 +48,6 @@ def of_address(address: str) -> IPFamily:
     return IPV6 if ":" in address else IPV4
 
 
-def host_port(address: str, port: int) -> str:
-    """`10.0.0.1:80` or `[fd00::1]:80`."""
-    return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
-
-
 @lru_cache(maxsize=65536)
 def _version_of(text: str) -> int | None:
     try:

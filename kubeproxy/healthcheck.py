@@ -13,6 +13,7 @@ from typing import Any
 
 import orjson
 
+from componentbase.health import respond
 from componentbase.http import server
 from componentbase.tasks import Background
 from kubeproxy.model import HealthCheck
@@ -74,11 +75,6 @@ class HealthChecks:
                 "serviceProxyHealthy": healthy,
             }
             body = orjson.dumps(document)
-        headers = [
-            (b"content-type", b"application/json"),
-            (b"x-content-type-options", b"nosniff"),
-            (b"x-load-balancing-endpoint-weight", str(local).encode()),
-            (b"content-length", str(len(body)).encode()),
-        ]
-        await send({"type": "http.response.start", "status": status, "headers": headers})
-        await send({"type": "http.response.body", "body": body})
+        await respond(
+            send, status, body, "application/json", {"x-load-balancing-endpoint-weight": str(local)}
+        )

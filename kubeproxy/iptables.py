@@ -10,10 +10,11 @@ import asyncio
 import subprocess
 from collections.abc import Iterable, Mapping
 
+from apimachinery.ipfamilies import host_port
 from kubeproxy import drift
 from kubeproxy import rules as r
 from kubeproxy.compiler import Settings
-from kubeproxy.family import IPV4, IPFamily, host_port
+from kubeproxy.family import IPV4, IPFamily
 from kubeproxy.iptables_compiler import HOOKED, MARK, assemble
 from kubeproxy.nft import COMMAND_TIMEOUT, NftError, capture, run_command
 from kubeproxy.nftables import MARK as MARK_BIT

@@ -16,8 +16,8 @@ import base64
 import hashlib
 from collections.abc import Iterable
 
+from apimachinery.ipfamilies import host_port
 from kubeproxy.compiler import MASQUERADE_MARKED, Fragment, Settings, outside_pods
-from kubeproxy.family import host_port
 from kubeproxy.model import Endpoint, ServicePort
 from kubeproxy.rules import (
     Accept,

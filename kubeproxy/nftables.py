@@ -12,8 +12,9 @@ from dataclasses import dataclass, field
 
 import orjson
 
+from apimachinery.ipfamilies import host_port
 from kubeproxy import rules as r
-from kubeproxy.family import IPV4, IPFamily, host_port, of_table
+from kubeproxy.family import IPV4, IPFamily, of_table
 from kubeproxy.rules import AddressKey, AddressSet, Chain, Key, Rule, RuleSet, ServiceKey, SlotKey, Target
 
 TABLE = "ip kube-proxy"

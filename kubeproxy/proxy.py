@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, Protocol
 
 from apimachinery.api import EndpointSlice, Node, Service, ServiceCIDR
+from apimachinery.ipfamilies import host_port
 from apimachinery.objects import key
 from componentbase.clock import RealClock
 from componentbase.failures import Contained
@@ -20,7 +21,7 @@ from kubeclient.triggertime import trigger_time
 from kubeproxy import compiler, conntrack, metrics, nftables
 from kubeproxy.compiler import Settings
 from kubeproxy.config import MIN_SYNC_PERIOD, SYNC_PERIOD
-from kubeproxy.family import IPV4, host_port
+from kubeproxy.family import IPV4
 from kubeproxy.model import (
     HEADLESS_LABEL,
     PROXY_NAME_LABEL,

@@ -7,7 +7,6 @@ with its own, however many changes come. After a difference or a refusal, it wri
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 from collections.abc import Awaitable, Callable
 from typing import Any
@@ -15,6 +14,7 @@ from typing import Any
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
 from componentbase.failures import is_unforeseen
+from componentbase.tasks import wait_at_most
 from kubeclient.informer import InformerFactory
 from kubeproxy import metrics
 
@@ -118,9 +118,7 @@ class Reconciler:
                 await self._compare()
             if self._dirty.is_set():
                 return
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(self._next_comparison - self._clock.monotonic()):
-                    await self._dirty.wait()
+            await wait_at_most(self._next_comparison - self._clock.monotonic(), self._dirty)
 
     async def _compare(self) -> None:
         self._next_comparison = self._clock.monotonic() + self._sync_period

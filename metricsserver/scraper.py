@@ -12,6 +12,7 @@ from typing import Any
 import httpx
 
 from apimachinery import objects as o
+from apimachinery.ipfamilies import host_port
 from componentbase import metrics, wellknown
 from componentbase.clock import Clock
 from componentbase.failures import Contained
@@ -81,7 +82,7 @@ def address_of(node: Mapping[str, Any], preferred: Sequence[str], port: int | No
         return None
     endpoint = (status.get("daemonEndpoints") or {}).get("kubeletEndpoint") or {}
     number = port if port is not None else int(endpoint.get("Port") or wellknown.KUBELET_PORT)
-    return f"[{host}]:{number}" if ":" in host else f"{host}:{number}"
+    return host_port(host, number)
 
 
 class Scraper:

@@ -23,7 +23,6 @@ Upstream: schedule_one.go.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 import time
 from collections.abc import Mapping
@@ -32,7 +31,7 @@ from dataclasses import replace
 from apimachinery.api import ResourceClaim
 from componentbase import tracing
 from componentbase.log import V2, V3
-from componentbase.tasks import Background
+from componentbase.tasks import Background, wait_at_most
 from kubeclient.eventseries import SeriesRecorder
 from kubeclient.fence import Fence
 from kubeclient.rest import RestClient
@@ -119,9 +118,7 @@ class SchedulingLoop:
         if deadline is not None:
             seconds = min(seconds, deadline - self._queue.now())
         self._queue_changed.clear()
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await self._queue_changed.wait()
+        await wait_at_most(seconds, self._queue_changed)
 
     def _on_cluster_change(self, event: ClusterEvent) -> None:
         """Wake the loop, the running preemptions, and the plugins that wait in a binding cycle."""

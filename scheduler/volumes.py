@@ -8,10 +8,9 @@ all pods that share a claim follow the first.
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Any
 
 from apimachinery import objects as o
-from apimachinery import quantity
+from apimachinery import persistentvolumes as pv
 from apimachinery.api import (
     CSIDriver,
     CSINode,
@@ -22,19 +21,12 @@ from apimachinery.api import (
     StorageClass,
     VolumeAttachment,
 )
-from apimachinery.objects import AnyObject
+from apimachinery.persistentvolumes import BIND_COMPLETED, SELECTED_NODE, class_of, refers_to
 from apimachinery.selectors import label_selector_from
 from scheduler.constraints import NodeTerm, Requirement, compile_node_selector
 from scheduler.podinfo import PodInfo
 
-BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
-SELECTED_NODE = "volume.kubernetes.io/selected-node"
 NO_PROVISIONER = "kubernetes.io/no-provisioner"
-_CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
-
-
-def size_of(text: Any) -> int:
-    return quantity.parse(str(text)).value()
 
 
 def claim_not_found(name: str) -> str:
@@ -45,12 +37,6 @@ def is_bound(claim: PersistentVolumeClaim) -> bool:
     """True if claim and volume are bound to each other, as the volume controller marks it."""
     annotations = claim["metadata"].get("annotations") or {}
     return bool(claim["spec"].get("volumeName")) and BIND_COMPLETED in annotations
-
-
-def class_of(claim_or_volume: AnyObject) -> str:
-    annotations = claim_or_volume["metadata"].get("annotations") or {}
-    found = annotations.get(_CLASS_ANNOTATION, claim_or_volume["spec"].get("storageClassName"))
-    return found or ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +67,7 @@ def compile_capacity(capacity: CSIStorageCapacity) -> Capacity:
             for each in topology.get("matchExpressions") or ()
         )
         term = NodeTerm((*labels, *rules), ())
-    size = size_of(largest if largest is not None else capacity.get("capacity") or 0)
+    size = pv.size(largest if largest is not None else capacity.get("capacity") or 0).value()
     return Capacity(capacity["storageClassName"], size, term)
 
 
@@ -140,10 +126,11 @@ class Volumes:
         driver = self.csi_drivers.get(storage_class.get("provisioner", ""), {})
         if not (driver.get("spec") or {}).get("storageCapacity"):
             return None
+        wanted = pv.requested(claim).value()
         return [
             each.topology
             for each in self.capacities.values()
-            if each.topology and each.storage_class == class_of(claim) and each.largest >= wanted(claim)
+            if each.topology and each.storage_class == class_of(claim) and each.largest >= wanted
         ]
 
     def delayed(self, pod: PodInfo) -> list[tuple[str, PersistentVolumeClaim]]:
@@ -151,7 +138,7 @@ class Volumes:
         found = [
             (key, claim) for key, claim in self.claims_of(pod) if claim is not None and not is_bound(claim)
         ]
-        return sorted(found, key=lambda item: wanted(item[1]))
+        return sorted(found, key=lambda item: pv.requested(item[1]).value())
 
     def selected_node(self, key: str, claim: PersistentVolumeClaim) -> str:
         """The node for which the claim is being provisioned; "" if there is none."""
@@ -166,16 +153,15 @@ class Volumes:
 
     def available(self, claim: PersistentVolumeClaim) -> list[str]:
         """The free volumes that suit a claim, the smallest first."""
-        spec = claim["spec"]
-        selector = label_selector_from(spec.get("selector") or LabelSelector())
+        selector = label_selector_from(claim["spec"].get("selector") or LabelSelector())
         found = [
-            (_size(volume), name)
+            (pv.capacity(volume).value(), name)
             for name, volume in self.volumes.items()
             if name not in self.reserved
             and not volume["spec"].get("claimRef")
             and o.status(volume).get("phase", "Available") == "Available"
             and _can_hold(volume, claim)
-            and set(spec.get("accessModes") or ()) <= set(volume["spec"].get("accessModes") or ())
+            and pv.access_modes(claim) <= pv.access_modes(volume)
             and selector.matches(o.labels(volume))
         ]
         return [name for _, name in sorted(found)]
@@ -192,29 +178,12 @@ class Volumes:
             self.selected = dict(pair for plan in self.plans.values() for pair in plan.provisioned)
 
 
-def wanted(claim: PersistentVolumeClaim) -> int:
-    return size_of(o.dig(claim, "spec", "resources", "requests", "storage") or 0)
-
-
-def refers_to(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
-    """True if the volume's `claimRef` names the claim, and has its UID or none."""
-    ref = volume["spec"].get("claimRef")
-    if not ref or (ref.get("namespace"), ref.get("name")) != (o.namespace(claim), o.name(claim)):
-        return False
-    return ref.get("uid") in (None, "", o.uid(claim))
-
-
-def _size(volume: PersistentVolume) -> int:
-    return size_of(o.dig(volume, "spec", "capacity", "storage") or 0)
-
-
 def _can_hold(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     """The conditions that hold even for a volume that is reserved for the claim."""
-    offered, spec = volume["spec"], claim["spec"]
     return (
         class_of(volume) == class_of(claim)
         and not o.is_terminating(volume)
-        and offered.get("volumeMode", "Filesystem") == spec.get("volumeMode", "Filesystem")
-        and (offered.get("volumeAttributesClassName") or "") == (spec.get("volumeAttributesClassName") or "")
-        and _size(volume) >= wanted(claim)
+        and pv.mode_of(volume) == pv.mode_of(claim)
+        and pv.attributes_of(volume) == pv.attributes_of(claim)
+        and pv.capacity(volume).value() >= pv.requested(claim).value()
     )

@@ -85,16 +85,6 @@ def drop_status(obj: Object) -> None:
     obj["status"] = {}
 
 
-def keep_status(new: Object, old: Object) -> None:
-    """An update of the object keeps its status."""
-    restore(new, old, "status")
-
-
-def keep_spec(new: Object, old: Object) -> None:
-    """An update of the status keeps the spec. For most kinds, it may change the metadata."""
-    restore(new, old, "spec")
-
-
 def restore(new: Object, old: Mapping[str, Any], name: str) -> None:
     if name in old:
         new[name] = old[name]

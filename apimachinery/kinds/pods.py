@@ -55,7 +55,6 @@ def _warnings(pod: Pod, old: Pod | None) -> Iterator[str]:
 
 
 def _status_prepare(new: Object, old: Object) -> None:
-    common.restore(new, old, "spec")
     status, stored = new.setdefault("status", {}), status_of(old)
     pair_addresses(status)
     # Old kubelets leave out fields that they do not know.
@@ -112,7 +111,6 @@ KINDS = (
         strategy=Strategy(
             default=default_pod,
             prepare_create=_prepare_create,
-            prepare_update=common.keep_status,
             validate=_validate,
             revalidate=revalidate,
             validate_update=validate_update,

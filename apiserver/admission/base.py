@@ -69,12 +69,9 @@ class Context:
         kind = self.scheme.resource(group, "v1", resource)
         if kind is None:
             return None
-        try:
+        with errors.ignoring(errors.is_not_found):
             return (await self.registry.reader.get(kind, namespace, name)).decoded()
-        except StatusError as error:
-            if errors.is_not_found(error):
-                return None
-            raise
+        return None
 
 
 class Plugin:

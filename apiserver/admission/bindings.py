@@ -55,24 +55,17 @@ class BoundPolicies(Plugin):
         policies = self.context.objects(GROUP, self.policies).scan()
         return any(_resources_of(each.data) & {"*", call.kind.resource} for each in policies)
 
-    def _kind(self, resource: str) -> Kind | None:
-        return self.context.scheme.resource(GROUP, "v1", resource)
-
     def _bindings(self) -> dict[str, list[Object]]:
         """The bindings, by the name of their policy."""
-        kind = self._kind(self.bindings)
-        assert kind is not None
         out: dict[str, list[Object]] = {}
-        for entry in self.context.cacher.of(kind).scan():
+        for entry in self.context.objects(GROUP, self.bindings).scan():
             binding = entry.decoded()
             out.setdefault(binding["spec"]["policyName"], []).append(binding)
         return out
 
     def _policies(self, names: dict[str, list[Object]]) -> Iterator[tuple[str, Object]]:
-        kind = self._kind(self.policies)
-        assert kind is not None
         for name in sorted(names):
-            entry = self.context.cacher.of(kind).get(name)
+            entry = self.context.objects(GROUP, self.policies).get(name)
             if entry is not None:
                 yield name, entry.decoded()
 

@@ -99,8 +99,7 @@ class NamespaceAutoProvision(Plugin):
     async def mutate(self, call: Call) -> None:
         if self.context.objects("", "namespaces").get(call.namespace) is not None:
             return
-        kind = self.context.scheme.resource("", "v1", "namespaces")
-        assert kind is not None
+        kind = self.context.scheme.built_in("", "namespaces")
         namespace = {"kind": "Namespace", "apiVersion": "v1", "metadata": {"name": call.namespace}}
         try:
             await self.context.registry.create(Call("create", kind, "", call.namespace, LOOPBACK), namespace)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from apimachinery.persistentvolumes import claim_name
 from apiserver.admission.base import Context
-from apiserver.auth.references import claim_name
 
 # The real kubelet hands these old sources of volumes to CSI drivers.
 _MIGRATED = {

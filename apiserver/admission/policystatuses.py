@@ -11,7 +11,6 @@ import logging
 from collections.abc import Awaitable, Callable
 
 from apimachinery import errors
-from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.scheme import Scheme
 from apiserver.admission.typechecks import expression_warnings, matched, param_kind
@@ -32,9 +31,7 @@ class PolicyStatuses:
 
     def __init__(self, registry: Registry, scheme: Scheme, settle: Callable[[], Awaitable[None]]) -> None:
         """`settle` waits until the scheme has every kind that is defined so far."""
-        kind = scheme.resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies")
-        assert kind is not None
-        self._kind = kind
+        self._kind = scheme.built_in("admissionregistration.k8s.io", "validatingadmissionpolicies")
         self._registry = registry
         self._scheme = scheme
         self._settle = settle
@@ -65,13 +62,9 @@ class PolicyStatuses:
             return stored
 
         name = policy["metadata"]["name"]
-        try:
-            await self._registry.update(
-                Call("update", self._kind, "", name, LOOPBACK, "status", writer=WRITER), change
-            )
-        except StatusError as error:
-            if not (errors.is_not_found(error) or errors.is_conflict(error)):
-                raise
+        call = Call("update", self._kind, "", name, LOOPBACK, "status", writer=WRITER)
+        with errors.ignoring(errors.is_not_found, errors.is_conflict):
+            await self._registry.update(call, change)
 
     async def _checked(self, policy: Object) -> Object:
         """The result of the type checks. It runs in a thread, because the types of a kind can be large."""

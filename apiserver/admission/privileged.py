@@ -7,6 +7,7 @@ from typing import Any
 
 from apimachinery import errors, field
 from apimachinery.errors import Cause
+from apimachinery.kinds.pod.context import containers
 from apiserver.admission.base import Plugin
 from apiserver.admission.podsecurity.plugin import TEMPLATES
 from apiserver.registry.call import Call
@@ -39,8 +40,6 @@ class Privileged(Plugin):
 
 
 def privileged(spec: Mapping[str, Any], path: str) -> Iterator[Cause]:
-    for name in ("initContainers", "containers", "ephemeralContainers"):
-        for at, container in enumerate(spec.get(name) or ()):
-            if (container.get("securityContext") or {}).get("privileged"):
-                where = f"{path}.{name}[{at}].securityContext.privileged"
-                yield field.forbidden(where, "disallowed by cluster policy")
+    for container, where in containers(spec, path):
+        if (container.get("securityContext") or {}).get("privileged"):
+            yield field.forbidden(f"{where}.securityContext.privileged", "disallowed by cluster policy")

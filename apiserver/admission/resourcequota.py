@@ -98,12 +98,9 @@ class ResourceQuota(Plugin):
             return charge(quota, call, counted, self.context.registry.settings.now())
 
         written = Call("update", kind, call.namespace, name, call.user, "status", call.dry_run, writer=None)
-        try:
+        with errors.ignoring(errors.is_not_found):
             async with self._turns.setdefault((call.namespace, name), asyncio.Lock()):
                 await self.context.registry.update(written, change)
-        except StatusError as error:
-            if not errors.is_not_found(error):
-                raise
 
     async def _count(self, quota: Object, namespace: str) -> Usage:
         """The current usage of the namespace, for the names and scopes of this quota."""

@@ -5,14 +5,12 @@ DefaultIngressClass is here too, because it selects a default class in the same 
 from __future__ import annotations
 
 from apimachinery import objects as o
-from apimachinery import quantity
+from apimachinery import persistentvolumes as pv
 from apimachinery.defaultclasses import STORAGE_ANNOTATIONS, default_class
-from apimachinery.objects import Object
 from apimachinery.volumeprotection import CLAIM_FINALIZER, CLASS_FINALIZER, VOLUME_FINALIZER
 from apiserver.admission.base import Context, Plugin, forbid, is_create
 from apiserver.registry.call import Call
 
-BETA_CLASS = "volume.beta.kubernetes.io/storage-class"
 DEFAULT_INGRESS = "ingressclass.kubernetes.io/is-default-class"
 INGRESS_ANNOTATION = "kubernetes.io/ingress.class"
 FINALIZERS = {
@@ -24,9 +22,7 @@ FINALIZERS = {
 
 def default_of(context: Context, group: str, resource: str, *keys: str) -> str:
     """The name of the default class, "" if there is none."""
-    kind = context.scheme.resource(group, "v1", resource)
-    entries = context.cacher.of(kind).scan() if kind else ()
-    return default_class((entry.decoded() for entry in entries), keys)
+    return default_class((entry.decoded() for entry in context.objects(group, resource).scan()), keys)
 
 
 class DefaultStorageClass(Plugin):
@@ -42,7 +38,7 @@ class DefaultStorageClass(Plugin):
     async def mutate(self, call: Call) -> None:
         assert call.obj is not None
         spec = call.obj.setdefault("spec", {})
-        if spec.get("storageClassName") is not None or BETA_CLASS in o.annotations_of(call.obj):
+        if not pv.wants_default_class(call.obj):
             return
         if name := default_of(self.context, "storage.k8s.io", "storageclasses", *STORAGE_ANNOTATIONS):
             spec["storageClassName"] = name
@@ -94,13 +90,11 @@ class PersistentVolumeClaimResize(Plugin):
 
     async def validate(self, call: Call) -> None:
         assert call.obj is not None and call.old is not None
-        if not _size(call.old) < _size(call.obj):
+        if not pv.requested(call.old) < pv.requested(call.obj):
             return
         if (call.old.get("status") or {}).get("phase") != "Bound":
             raise forbid(call, "Only bound persistent volume claims can be expanded")
-        name = (call.obj.get("spec") or {}).get("storageClassName") or o.annotations_of(call.obj).get(
-            BETA_CLASS
-        )
+        name = o.spec(call.obj).get("storageClassName") or o.annotations_of(call.obj).get(pv.CLASS_ANNOTATION)
         found = await self.context.current("storage.k8s.io", "storageclasses", "", name) if name else None
         if not (found or {}).get("allowVolumeExpansion"):
             raise forbid(
@@ -108,8 +102,3 @@ class PersistentVolumeClaimResize(Plugin):
                 "only dynamically provisioned pvc can be resized and the storageclass that provisions the "
                 "pvc must support resize",
             )
-
-
-def _size(claim: Object) -> quantity.Quantity:
-    resources = (claim.get("spec") or {}).get("resources") or {}
-    return quantity.parse((resources.get("requests") or {}).get("storage", "0"))

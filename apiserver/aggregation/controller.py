@@ -14,18 +14,18 @@ from collections.abc import Iterable, Mapping
 
 from apimachinery import errors
 from apimachinery.errors import StatusError
-from apimachinery.objects import Object
-from apimachinery.scheme import Kind, Scheme
+from apimachinery.objects import Object, set_condition_at
+from apimachinery.scheme import Scheme
 from apiserver.aggregation import local
 from apiserver.aggregation.documents import Documents, GroupVersion
 from apiserver.aggregation.extension import Extension
 from apiserver.aggregation.remote import ProxyIdentity, Remote
-from apiserver.extensions.conditions import with_condition
 from apiserver.extensions.serving import GROUP as EXTENSIONS
 from apiserver.extensions.serving import RESOURCE as CRDS
 from apiserver.kinds.apiservices import GROUP, available_condition
 from apiserver.registry.backends import Backends
 from apiserver.registry.call import Call
+from apiserver.registry.ownwrites import create_if_missing
 from apiserver.registry.registry import Registry
 from apiserver.request.info import RequestInfo
 from apiserver.request.options import DeleteOptions
@@ -35,6 +35,7 @@ from apiserver.storage.watchcache import Derived, Entry
 from componentbase import metrics, series
 from componentbase.clock import until_beat
 from componentbase.log import V2
+from componentbase.tasks import wait_at_most
 
 UNAVAILABLE = metrics.gauge(
     "aggregator_unavailable_apiservice", "1 if an APIService is unavailable.", ("name",)
@@ -64,21 +65,18 @@ class Aggregator:
         builtin: Iterable[GroupVersion],
         identity: ProxyIdentity,
     ) -> None:
-        kind, crds = (
-            scheme.resource(GROUP, "v1", "apiservices"),
-            scheme.resource(EXTENSIONS, "v1", CRDS),
-        )
-        assert kind is not None and crds is not None
-        self._kind: Kind = kind
-        self._crds: Kind = crds
+        self._kind = scheme.built_in(GROUP, "apiservices")
+        self._crds = scheme.built_in(EXTENSIONS, CRDS)
         self._routes = (
             scheme.resource("", "v1", "services"),
             scheme.resource("discovery.k8s.io", "v1", "endpointslices"),
         )
         self._registry = registry
         self._cacher = registry.cacher
-        self._services = Derived(self._cacher.of(kind), Entry.decoded)
-        self._custom = Derived(self._cacher.of(crds), lambda entry: local.custom_versions(entry.decoded()))
+        self._services = Derived(self._cacher.of(self._kind), Entry.decoded)
+        self._custom = Derived(
+            self._cacher.of(self._crds), lambda entry: local.custom_versions(entry.decoded())
+        )
         self._backends = Backends(registry.cacher, scheme)
         self._builtin = [item for item in builtin if item[0] != GROUP]
         self._identity = identity
@@ -122,7 +120,7 @@ class Aggregator:
         try:
             async with asyncio.TaskGroup() as self._checks:
                 while True:
-                    await self._sleep(await self._reconcile())
+                    await wait_at_most(await self._reconcile(), self._wake)
         finally:
             self._cancel_look()
             for stop in leave:
@@ -158,13 +156,6 @@ class Aggregator:
         now = time.monotonic()
         return min((max(each.due - now, LOOK_SECONDS) for each in self._extensions.values()), default=None)
 
-    async def _sleep(self, seconds: float | None) -> None:
-        try:
-            async with asyncio.timeout(seconds):
-                await self._wake.wait()
-        except TimeoutError:
-            return
-
     def _stored(self) -> list[Object]:
         self._services.update()
         return [*self._services.values.values()]
@@ -178,26 +169,13 @@ class Aggregator:
         if not self._registered:
             wanted = {**dict.fromkeys(self._builtin, local.ON_START), **wanted}
         for (group, version), managed in wanted.items():
-            name = f"{version}.{group}"
-            if self._cacher.of(self._kind).get(name) is None:
-                await self._create(name, local.api_service(group, version, managed))
+            if self._cacher.of(self._kind).get(f"{version}.{group}") is None:
+                service = local.api_service(group, version, managed)
+                await create_if_missing(self._registry, self._kind, service)
         self._registered = True
         for name in local.stale(self._stored(), custom):
-            await self._delete(name)
-
-    async def _create(self, name: str, service: Object) -> None:
-        try:
-            await self._registry.create(Call("create", self._kind, "", name, LOOPBACK), service)
-        except StatusError as error:
-            if not errors.is_already_exists(error):
-                raise
-
-    async def _delete(self, name: str) -> None:
-        try:
-            await self._registry.delete(Call("delete", self._kind, "", name, LOOPBACK), DeleteOptions())
-        except StatusError as error:
-            if not errors.is_not_found(error):
-                raise
+            with errors.ignoring(errors.is_not_found):
+                await self._registry.delete(Call("delete", self._kind, "", name, LOOPBACK), DeleteOptions())
 
     # -- extension servers ----------------------------------------------------------------------------------
 
@@ -268,15 +246,12 @@ class Aggregator:
         async def change(stored: Object) -> Object:
             conditions = (stored.get("status") or {}).get("conditions") or []
             if stored["spec"] == service["spec"]:
-                stored["status"] = {"conditions": with_condition(conditions, condition, now)}
+                stored["status"] = {"conditions": set_condition_at(conditions, condition, now)}
             return stored
 
         call = Call("update", self._kind, "", service["metadata"]["name"], LOOPBACK, "status")
-        try:
+        with errors.ignoring(errors.is_not_found):
             await self._registry.update(call, change)
-        except StatusError as error:
-            if not errors.is_not_found(error):
-                raise
 
 
 def _note_availability(name: str, old_status: str, condition: Object) -> None:

@@ -69,8 +69,7 @@ def ready_ranges(cacher: Cacher, scheme: Scheme, default: Network) -> list[Netwo
     The own range needs no ServiceCIDR, but is left out while that is being deleted. This is how
     administrators move all Services to another range.
     """
-    kind = scheme.resource("networking.k8s.io", "v1", "servicecidrs")
-    assert kind is not None
+    kind = scheme.built_in("networking.k8s.io", "servicecidrs")
     ready: list[Network] = []
     terminating: list[Network] = []
     for entry in cacher.of(kind).scan():

@@ -51,8 +51,7 @@ def _selects_node(wanted: Attributes, node: str) -> bool:
 class NodeAuthorizer:
     def __init__(self, cacher: Cacher, scheme: Scheme) -> None:
         def cache_of(group: str, resource: str) -> ResourceCache:
-            kind = scheme.resource(group, "v1", resource)
-            assert kind is not None, resource
+            kind = scheme.built_in(group, resource)
             return cacher.of(kind)
 
         self._graph = Graph(cache_of)

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from apimachinery.persistentvolumes import claim_name
 
 Ref = tuple[str, str, str]  # resource, namespace, name
 
@@ -34,13 +35,6 @@ def _named_by(pod: Object) -> Iterator[tuple[str, str | None]]:
     for key in ("containers", "initContainers", "ephemeralContainers"):
         for container in spec.get(key) or ():
             yield from _named_by_container(container)
-
-
-def claim_name(pod: Object, volume: Object) -> str:
-    """The PersistentVolumeClaim behind a pod's volume, or ""."""
-    if volume.get("ephemeral") is not None:
-        return f"{o.name(pod)}-{volume.get('name', '')}"
-    return _text(volume, "persistentVolumeClaim", "claimName")
 
 
 def _named_by_volume(pod: Object, volume: Object) -> Iterator[tuple[str, str]]:

@@ -38,6 +38,7 @@ from apiserver.flowcontrol import defaults as flow_defaults
 from apiserver.kinds.serviceaddresses import ADDRESSES, cidr_object
 from apiserver.options import service_ranges
 from apiserver.registry.call import Call
+from apiserver.registry.ownwrites import create_if_missing
 from apiserver.registry.registry import Registry
 from apiserver.request.options import DeleteOptions, ListOptions
 from apiserver.request.user import LOOPBACK
@@ -74,8 +75,8 @@ PRIORITY_TEXT = {
 NAMESPACE_HOOK = "start-system-namespaces-controller"
 SERVICE_HOOK = "bootstrap-controller"
 IDENTITY_HOOKS = "start-kube-apiserver-identity-lease"
-LEASES = ("coordination.k8s.io", "v1", "leases")
-SERVICE_CIDRS = ("networking.k8s.io", "v1", "servicecidrs")
+LEASES = ("coordination.k8s.io", "leases")
+SERVICE_CIDRS = ("networking.k8s.io", "servicecidrs")
 
 
 class NotWritten(Exception):
@@ -113,7 +114,7 @@ class Bootstrap:
             "priority-and-fairness-config-producer": Hook(self._flow_control, CHECK_SECONDS),
         }
         self._run_id = registry.settings.new_uid()
-        if features.enabled("APIServerIdentity") and scheme.resource(*LEASES):
+        if features.enabled("APIServerIdentity") and scheme.resource("coordination.k8s.io", "v1", "leases"):
             self._hooks[f"{IDENTITY_HOOKS}-controller"] = Hook(self._renew_identity, identity.RENEW_SECONDS)
             self._hooks[f"{IDENTITY_HOOKS}-garbage-collector"] = Hook(self._collect_identities, CHECK_SECONDS)
         self.names = tuple(self._hooks)
@@ -182,7 +183,7 @@ class Bootstrap:
     def _is_cluster_in_use(self) -> bool:
         """True if a server has completed its hooks before, or if users have put rules into admission."""
         cacher = self._registry.cacher
-        if cacher.of(self._kind("", "v1", "services")).get("default/kubernetes") is not None:
+        if cacher.of(self._scheme.built_in("", "services")).get("default/kubernetes") is not None:
             return True
         return any(cacher.of(kind).entries for kind in self._scheme if kind.group == ADMISSION_GROUP)
 
@@ -192,7 +193,7 @@ class Bootstrap:
         wanted = [
             {"kind": "Namespace", "apiVersion": "v1", "metadata": {"name": name}} for name in NAMESPACES
         ]
-        await self._write_all(partial(self._ensure, "", "v1"), [("namespaces", wanted)])
+        await self._write_all(partial(self._ensure, ""), [("namespaces", wanted)])
 
     async def _policy(self) -> None:
         made = (
@@ -230,12 +231,10 @@ class Bootstrap:
         """Add missing parts to a role or binding, unless its annotation disables
         autoupdate. Nothing is removed.
         """
-        kind, fields = self._kind(RBAC_GROUP, "v1", resource), wanted["metadata"]
-        entry = self._registry.cacher.of(kind).get(
-            f"{fields['namespace']}/{fields['name']}" if kind.namespaced else fields["name"]
-        )
+        kind, fields = self._scheme.built_in(RBAC_GROUP, resource), wanted["metadata"]
+        entry = self._registry.cacher.of(kind).get(o.key(wanted))
         if entry is None:
-            await self._ensure(RBAC_GROUP, "v1", resource, self._as_restricted(kind, wanted))
+            await self._ensure(RBAC_GROUP, resource, self._as_restricted(kind, wanted))
             return
         if lacks_nothing(entry.decoded(), wanted):
             return
@@ -269,7 +268,7 @@ class Bootstrap:
                 "description": PRIORITY_TEXT[name],
             }
             if self._scheme.resource("scheduling.k8s.io", "v1", "priorityclasses"):
-                await self._ensure("scheduling.k8s.io", "v1", "priorityclasses", body)
+                await self._ensure("scheduling.k8s.io", "priorityclasses", body)
 
     async def _flow_control(self) -> None:
         """Create the default FlowSchemas and priority levels as objects, so that
@@ -277,7 +276,7 @@ class Bootstrap:
         """
         group = "flowcontrol.apiserver.k8s.io"
         made = (("prioritylevelconfigurations", flow_defaults.LEVELS), ("flowschemas", flow_defaults.SCHEMAS))
-        await self._write_all(partial(self._ensure, group, "v1"), copy.deepcopy(made))
+        await self._write_all(partial(self._ensure, group), copy.deepcopy(made))
 
     async def _renew_identity(self) -> None:
         """Create or renew the Lease of this server."""
@@ -288,24 +287,21 @@ class Bootstrap:
         async def renew(stored: Object) -> Object:
             return {**(stored or lease), "spec": dict(lease["spec"])}
 
-        call = self._call(self._kind(*LEASES), "update", identity.NAMESPACE, o.name(lease))
+        call = self._call(self._scheme.built_in(*LEASES), "update", identity.NAMESPACE, o.name(lease))
         await self._registry.update(call, renew)
 
     async def _collect_identities(self) -> None:
         """Delete the Leases of servers that are gone."""
-        kind = self._kind(*LEASES)
+        kind = self._scheme.built_in(*LEASES)
         for entry in self._registry.reader.selected(kind, identity.NAMESPACE, ListOptions()):
             lease = entry.decoded()
             if not identity.is_expired(lease, self._registry.settings.now()):
                 continue
             call = self._call(kind, "delete", identity.NAMESPACE, o.name(lease))
             call.options = DeleteOptions(resource_version=lease["metadata"]["resourceVersion"])
-            try:
+            # Another server may be faster, or the Lease's own may be back.
+            with errors.ignoring(errors.is_not_found, errors.is_conflict):
                 await self._registry.delete(call, call.options)
-            except StatusError as error:
-                # Another server was faster, or the Lease's own is back.
-                if not errors.is_not_found(error) and not errors.is_conflict(error):
-                    raise
 
     async def publish_authentication_info(self) -> None:
         """Publish CAs that have changed. If that fails, the hook tries again."""
@@ -323,12 +319,12 @@ class Bootstrap:
         now = self._registry.settings.now()
         fields = {"name": "extension-apiserver-authentication", "namespace": "kube-system"}
         wanted = {"kind": "ConfigMap", "apiVersion": "v1", "metadata": fields, "data": own}
-        kind = self._kind("", "v1", "configmaps")
+        kind = self._scheme.built_in("", "configmaps")
         if entry := self._registry.cacher.of(kind).get(o.key(wanted)):
             published = entry.decoded().get("data") or {}
             if authenticationinfo.merged(published, own, now) == published:
                 return
-        if await self._ensure("", "v1", "configmaps", wanted):
+        if await self._ensure("", "configmaps", wanted):
             return
 
         async def put(stored: Object) -> Object:
@@ -345,7 +341,7 @@ class Bootstrap:
         now = datetime.datetime.fromtimestamp(self._registry.settings.now(), datetime.UTC)
         today, fields = now.date().isoformat(), {"name": legacytokens.TRACKING, "namespace": "kube-system"}
         wanted = {"kind": "ConfigMap", "apiVersion": "v1", "metadata": fields, "data": {"since": today}}
-        kind = self._kind("", "v1", "configmaps")
+        kind = self._scheme.built_in("", "configmaps")
         entry = self._registry.cacher.of(kind).get(f"kube-system/{legacytokens.TRACKING}")
 
         async def begin(stored: Object) -> Object:
@@ -353,7 +349,7 @@ class Bootstrap:
             return {**stored, "data": {**data, **(legacytokens.tracked_since(stored, today) or {})}}
 
         if entry is None:
-            await self._ensure("", "v1", "configmaps", wanted)
+            await self._ensure("", "configmaps", wanted)
         elif legacytokens.tracked_since(entry.decoded(), today) is not None:
             await self._registry.update(self._call(kind, "update", "kube-system", fields["name"]), begin)
 
@@ -365,7 +361,7 @@ class Bootstrap:
         created = o.format_time(self._registry.settings.now())
         ranges = [str(each) for each in service_ranges(self._values.service_cluster_ip_range)]
         cidr = cidr_object(ranges, created)
-        kind, name = self._kind(*SERVICE_CIDRS), o.name(cidr)
+        kind, name = self._scheme.built_in(*SERVICE_CIDRS), o.name(cidr)
         entry = self._registry.cacher.of(kind).get(name)
         stored = entry.decoded() if entry else cidr
 
@@ -395,7 +391,7 @@ class Bootstrap:
         logger.warning("%s", problem.message)
         event = servicecidr.build_event(cidr, problem, self._registry.settings.now())
         with contextlib.suppress(StatusError):  # the log has it, and readiness must not wait for an event
-            await self._ensure("", "v1", "events", event)
+            await self._ensure("", "events", event)
 
     async def _repair_when_due(self) -> None:
         """A repair reads etcd. It must also be rare, or it would free what a slow write has just taken."""
@@ -409,12 +405,12 @@ class Bootstrap:
     @cached_property
     def _cluster_ips(self) -> Derived[set[str]]:
         """By the key of each Service."""
-        services = self._registry.cacher.of(self._kind("", "v1", "services"))
+        services = self._registry.cacher.of(self._scheme.built_in("", "services"))
         return Derived(services, lambda entry: addresses_of(entry.decoded()))
 
     async def _restore_missing_addresses(self) -> None:
         """Create the IPAddresses of Services again. Both caches are at one revision, so neither lags."""
-        held = self._registry.cacher.of(self._kind("networking.k8s.io", "v1", ADDRESSES))
+        held = self._registry.cacher.of(self._scheme.built_in("networking.k8s.io", ADDRESSES))
         self._cluster_ips.update()
         missing: dict[str, Owner] = {}
         for key, addresses in self._cluster_ips.values.items():
@@ -426,7 +422,7 @@ class Bootstrap:
 
     async def repair(self) -> None:
         """Compare the allocated addresses and ports with the Services."""
-        services = await self._registry.reader.list(self._kind("", "v1", "services"), "", ListOptions())
+        services = await self._registry.reader.list(self._scheme.built_in("", "services"), "", ListOptions())
         await self._allocator.repair([entry.decoded() for entry in services.entries])
 
     async def _ready(self, cidr: Object) -> None:
@@ -435,31 +431,13 @@ class Bootstrap:
         async def put(stored: Object) -> Object:
             return {**stored, "status": cidr["status"]}
 
-        kind = self._kind(*SERVICE_CIDRS)
+        kind = self._scheme.built_in(*SERVICE_CIDRS)
         call = self._call(kind, "update", "", cidr["metadata"]["name"])
         call.subresource = "status"
         await self._registry.update(call, put)
 
-    async def _ensure(self, group: str, version: str, resource: str, obj: Object) -> bool:
-        """Create an object if it does not exist. True if it was created."""
-        kind, fields = self._kind(group, version, resource), obj["metadata"]
-        key = f"{fields['namespace']}/{fields['name']}" if kind.namespaced else fields["name"]
-        if self._registry.cacher.of(kind).get(key) is not None:
-            return False
-        call = self._call(kind, "create", fields.get("namespace", ""), fields["name"])
-        try:
-            await self._registry.create(call, {**obj, "metadata": dict(fields)})
-        except StatusError as error:
-            if not errors.is_already_exists(error):
-                raise
-            return False
-        return True
-
-    def _kind(self, group: str, version: str, resource: str) -> Kind:
-        kind = self._scheme.resource(group, version, resource)
-        if kind is None:
-            raise LookupError(f"the scheme does not serve {resource}.{version}.{group}")
-        return kind
+    async def _ensure(self, group: str, resource: str, obj: Object) -> bool:
+        return await create_if_missing(self._registry, self._scheme.built_in(group, resource), obj)
 
     @staticmethod
     def _call(kind: Kind, verb: str, namespace: str, name: str) -> Call:
@@ -472,9 +450,7 @@ def lacks_nothing(stored: Object, wanted: Object) -> bool:
 
 def with_missing(stored: Object, wanted: Object) -> Object:
     """The stored role or binding with missing rules, subjects, labels and annotations added."""
-    if (stored["metadata"].get("annotations") or {}).get(
-        "rbac.authorization.kubernetes.io/autoupdate"
-    ) == "false":
+    if o.annotations_of(stored).get("rbac.authorization.kubernetes.io/autoupdate") == "false":
         return stored
     fields = dict(stored["metadata"])
     for name in ("labels", "annotations"):

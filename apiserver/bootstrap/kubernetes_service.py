@@ -12,13 +12,13 @@ from __future__ import annotations
 import contextlib
 import logging
 
-from apimachinery import errors
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.scheme import Scheme
 from apiserver.options import service_ranges
 from apiserver.registry.backends import routable
 from apiserver.registry.call import Call
+from apiserver.registry.ownwrites import create_if_missing
 from apiserver.registry.registry import Registry
 from apiserver.request.user import LOOPBACK
 from apiserver.storage import codec
@@ -66,13 +66,13 @@ class KubernetesService:
             addresses |= self._published()
         await self._publish(sorted(addresses))
 
-    def _cached(self, group: str, version: str, resource: str) -> Object:
-        kind = self._scheme.resource(group, version, resource)
+    def _cached(self, group: str, resource: str) -> Object:
+        kind = self._scheme.resource(group, "v1", resource)
         entry = self._registry.cacher.of(kind).get("default/kubernetes") if kind else None
         return entry.decoded() if entry else {}
 
     def _published(self) -> set[str]:
-        subsets = self._cached("", "v1", "endpoints").get("subsets")
+        subsets = self._cached("", "endpoints").get("subsets")
         return {address["ip"] for subset in subsets or () for address in subset.get("addresses") or ()}
 
     async def leave(self) -> None:
@@ -122,16 +122,15 @@ class KubernetesService:
             "ports": ports,
             "sessionAffinity": "None",
         }
-        await self._create(
-            "", "v1", "services", {"kind": "Service", "apiVersion": "v1", "metadata": fields, "spec": spec}
-        )
+        service = {"kind": "Service", "apiVersion": "v1", "metadata": fields, "spec": spec}
+        await create_if_missing(self._registry, self._scheme.built_in("", "services"), service)
         # Only at the start, or servers with different flags would undo each other's change for ever.
         if not self._node_port_is_checked:
             await self._correct_node_port(spec)
             self._node_port_is_checked = True
 
     async def _correct_node_port(self, wanted: Object) -> None:
-        service = self._cached("", "v1", "services")
+        service = self._cached("", "services")
         ports = (service.get("spec") or {}).get("ports")
         if not ports or ports[0].get("nodePort", 0) == self._node_port:
             return
@@ -140,8 +139,7 @@ class KubernetesService:
             stored["spec"].update(type=wanted["type"], ports=wanted["ports"])
             return stored
 
-        kind = self._scheme.resource("", "v1", "services")
-        assert kind is not None
+        kind = self._scheme.built_in("", "services")
         await self._registry.update(Call("update", kind, "default", "kubernetes", LOOPBACK), change)
 
     async def _publish(self, addresses: list[str]) -> None:
@@ -151,13 +149,8 @@ class KubernetesService:
         subsets = [{"addresses": [{"ip": ip} for ip in addresses], "ports": ports}] if addresses else []
         labels = {MANAGED: "true"}
         fields = {"name": "kubernetes", "namespace": "default", "labels": labels}
-        await self._put(
-            "",
-            "v1",
-            "endpoints",
-            {"kind": "Endpoints", "apiVersion": "v1", "metadata": fields, "subsets": subsets},
-            ("subsets",),
-        )
+        endpoints = {"kind": "Endpoints", "apiVersion": "v1", "metadata": fields, "subsets": subsets}
+        await self._put("", "endpoints", endpoints, ("subsets",))
         sliced = {
             "kind": "EndpointSlice",
             "apiVersion": "discovery.k8s.io/v1",
@@ -170,38 +163,18 @@ class KubernetesService:
             "endpoints": [{"addresses": [ip], "conditions": {"ready": True}} for ip in addresses],
             "ports": ports,
         }
-        await self._put("discovery.k8s.io", "v1", "endpointslices", sliced, ("endpoints", "ports"))
+        await self._put("discovery.k8s.io", "endpointslices", sliced, ("endpoints", "ports"))
 
-    async def _put(
-        self, group: str, version: str, resource: str, obj: Object, parts: tuple[str, ...]
-    ) -> None:
+    async def _put(self, group: str, resource: str, obj: Object, parts: tuple[str, ...]) -> None:
         """Create the object, or update these parts if they differ."""
-        cached = self._cached(group, version, resource)
+        cached = self._cached(group, resource)
         if all(cached.get(part) == obj[part] for part in parts):
             return
-        if await self._create(group, version, resource, obj):
+        kind = self._scheme.built_in(group, resource)
+        if await create_if_missing(self._registry, kind, obj):
             return
 
         async def change(stored: Object) -> Object:
             return {**stored, **{part: obj[part] for part in parts}}
 
-        kind = self._scheme.resource(group, version, resource)
-        assert kind is not None
         await self._registry.update(Call("update", kind, "default", "kubernetes", LOOPBACK), change)
-
-    async def _create(self, group: str, version: str, resource: str, obj: Object) -> bool:
-        kind = self._scheme.resource(group, version, resource)
-        if kind is None:
-            raise LookupError(f"the scheme does not serve {resource}.{group}")
-        if self._registry.cacher.of(kind).get("default/kubernetes") is not None:
-            return False
-        try:
-            await self._registry.create(
-                Call("create", kind, "default", "kubernetes", LOOPBACK),
-                {**obj, "metadata": dict(obj["metadata"])},
-            )
-        except StatusError as error:
-            if not errors.is_already_exists(error):
-                raise
-            return False
-        return True

@@ -44,13 +44,15 @@ def next_status(crd: Object, others: Iterable[Object], now: float) -> Object:
     status["acceptedNames"] = granted
     conditions = status.get("conditions") or []
     if approval.is_protected(crd["spec"]["group"]):
-        conditions = with_condition(conditions, _approved(crd), now)
-    conditions = with_condition(conditions, _named(problem), now)
+        conditions = o.set_condition_at(conditions, _approved(crd), now)
+    conditions = o.set_condition_at(conditions, _named(problem), now)
     if not problem and not is_true(crd, ESTABLISHED):
-        conditions = with_condition(conditions, _established(crd), now)
+        conditions = o.set_condition_at(conditions, _established(crd), now)
     elif problem and o.condition(crd, ESTABLISHED) is None:
         detail = "not all names are accepted"
-        conditions = with_condition(conditions, _condition(ESTABLISHED, "False", "NotAccepted", detail), now)
+        conditions = o.set_condition_at(
+            conditions, _condition(ESTABLISHED, "False", "NotAccepted", detail), now
+        )
     status["conditions"] = _with_structure(conditions, crd, now)
     storage = next((item["name"] for item in crd["spec"]["versions"] if item.get("storage")), "")
     stored = status.get("storedVersions") or []
@@ -65,7 +67,7 @@ def _with_structure(conditions: list[Object], crd: Object, now: float) -> list[O
     if not texts:
         return [each for each in conditions if each.get("type") != NON_STRUCTURAL]
     message = texts[0] if len(texts) == 1 else f"[{', '.join(texts)}]"
-    return with_condition(conditions, _condition(NON_STRUCTURAL, "True", "Violations", message), now)
+    return o.set_condition_at(conditions, _condition(NON_STRUCTURAL, "True", "Violations", message), now)
 
 
 def _structural_faults(spec: Object) -> Iterator[Cause]:
@@ -155,19 +157,3 @@ def _condition(kind: str, status: str, reason: str, message: str) -> Object:
 
 def terminating_condition(status: str, reason: str, message: str) -> Object:
     return _condition(TERMINATING, status, reason, message)
-
-
-def with_condition(conditions: list[Object], wanted: Object, now: float) -> list[Object]:
-    """Replace or add a condition. Its transition time changes only when its status does."""
-    out, placed = [], False
-    for item in conditions:
-        if item.get("type") != wanted["type"]:
-            out.append(item)
-            continue
-        placed = True
-        same = item.get("status") == wanted["status"]
-        moved = item.get("lastTransitionTime") if same else o.format_time(now)
-        out.append({"lastTransitionTime": moved, **wanted})
-    if not placed:
-        out.append({"lastTransitionTime": o.format_time(now), **wanted})
-    return out

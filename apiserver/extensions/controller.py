@@ -19,7 +19,7 @@ from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
-from apimachinery.scheme import Kind, Scheme
+from apimachinery.scheme import Scheme
 from apiserver.extensions import conditions
 from apiserver.extensions.conversion import REVIEWS, WebhookConversion
 from apiserver.extensions.serving import (
@@ -43,6 +43,7 @@ from apiserver.storage.watchcache import Derived, Entry, ResourceCache
 from componentbase.backoff import Backoff
 from componentbase.clock import RealClock
 from componentbase.pacing import paced
+from componentbase.tasks import wait_at_most
 from kubeclient.queuemetrics import QueueMetrics
 
 logger = logging.getLogger("apiserver.extensions")
@@ -83,16 +84,14 @@ class CustomResources:
     """The controller. `run()` is its only task."""
 
     def __init__(self, registry: Registry, scheme: Scheme, hooks: WebhookConnections) -> None:
-        kind = scheme.resource(GROUP, "v1", RESOURCE)
-        assert kind is not None
-        self._kind: Kind = kind
+        self._kind = scheme.built_in(GROUP, RESOURCE)
         self._registry = registry
         self._cacher = registry.cacher
         self._scheme = scheme
         self._webhooks = WebhookClient(hooks, Backends(registry.cacher, scheme), max_response=MAX_CONVERTED)
         self._builtin = {each.group_resource for each in scheme}
         self._installed: dict[str, Installed] = {}
-        self._claims = Derived(self._cacher.of(kind), _claim)
+        self._claims = Derived(self._cacher.of(self._kind), _claim)
         self._due: set[str] = set()  # the CRDs that the next pass looks at
         self._queue_metrics = QueueMetrics("crdEstablishing", RealClock())
         self._wake = asyncio.Event()
@@ -121,7 +120,7 @@ class CustomResources:
                 async with self._passed:
                     self._seen_changes = changes
                     self._passed.notify_all()
-                await self._sleep(CLEANUP_DELAY if pending else None)
+                await wait_at_most(CLEANUP_DELAY if pending else None, self._wake)
         finally:
             leave()
 
@@ -132,18 +131,9 @@ class CustomResources:
         """
         await self._registry.reader.reach("")
         changes = self._cacher.of(self._kind).changes
-        try:
+        with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(SETTLE_SECONDS), self._passed:
                 await self._passed.wait_for(lambda: self._seen_changes >= changes)
-        except TimeoutError:
-            return
-
-    async def _sleep(self, seconds: float | None) -> None:
-        try:
-            async with asyncio.timeout(seconds):
-                await self._wake.wait()
-        except TimeoutError:
-            return
 
     async def _pass(self) -> bool:
         """Look at the CRDs that are due. True if another pass is needed even without a change."""
@@ -340,11 +330,8 @@ class CustomResources:
             return False
         for entry in list(self._cacher.of(kind).scan()):
             call = Call("delete", kind, entry.namespace, entry.name, USER)
-            try:
-                await self._registry.delete(call, DeleteOptions(uid=o.meta(entry.decoded()).get("uid", "")))
-            except StatusError as error:
-                if not (errors.is_not_found(error) or errors.is_conflict(error)):
-                    raise
+            with errors.ignoring(errors.is_not_found, errors.is_conflict):
+                await self._registry.delete(call, DeleteOptions(uid=o.uid(entry.decoded())))
         page = await self._registry.store.list(f"{PREFIX}{kind.storage_prefix}/", limit=1)
         return bool(page.items)
 
@@ -362,7 +349,7 @@ class CustomResources:
 
         async def change(stored: Object) -> Object:
             held = stored.setdefault("status", {}).get("conditions") or []
-            stored["status"]["conditions"] = conditions.with_condition(held, wanted, now)
+            stored["status"]["conditions"] = o.set_condition_at(held, wanted, now)
             return stored
 
         await self._write(crd, "status", change)

@@ -8,10 +8,8 @@ from __future__ import annotations
 import logging
 
 from apimachinery import errors
-from apimachinery.errors import StatusError
-from apimachinery.objects import Object
+from apimachinery.objects import Object, set_condition_at
 from apimachinery.scheme import Kind, Scheme
-from apiserver.extensions.conditions import with_condition
 from apiserver.flowcontrol.defaults import DANGLING, GROUP
 from apiserver.flowcontrol.flow import FlowControl
 from apiserver.registry.call import Call
@@ -27,8 +25,8 @@ class FlowConfiguration:
     def __init__(self, registry: Registry, scheme: Scheme, flow: FlowControl) -> None:
         self._registry = registry
         self._flow = flow
-        self._schemas = _kind(scheme, "flowschemas")
-        self._levels = _kind(scheme, "prioritylevelconfigurations")
+        self._schemas = scheme.built_in(GROUP, "flowschemas")
+        self._levels = scheme.built_in(GROUP, "prioritylevelconfigurations")
 
     async def run(self) -> None:
         """Apply the configuration after every change. Runs until it is cancelled."""
@@ -59,15 +57,12 @@ class FlowConfiguration:
 
         async def change(stored: Object) -> Object:
             if stored["metadata"]["resourceVersion"] == schema["metadata"]["resourceVersion"]:
-                stored["status"] = {"conditions": with_condition(held, wanted, now)}
+                stored["status"] = {"conditions": set_condition_at(held, wanted, now)}
             return stored
 
         call = Call("update", self._schemas, "", schema["metadata"]["name"], LOOPBACK, "status")
-        try:
+        with errors.ignoring(errors.is_not_found, errors.is_conflict):
             await self._registry.update(call, change)
-        except StatusError as error:
-            if not (errors.is_not_found(error) or errors.is_conflict(error)):
-                raise
 
 
 def dangling(level: str, *, exists: bool) -> Object:
@@ -77,9 +72,3 @@ def dangling(level: str, *, exists: bool) -> Object:
         return {"type": DANGLING, "status": "False", "reason": "Found", "message": text}
     text = f"{reference} but there is no such object"
     return {"type": DANGLING, "status": "True", "reason": "NotFound", "message": text}
-
-
-def _kind(scheme: Scheme, resource: str) -> Kind:
-    kind = scheme.resource(GROUP, "v1", resource)
-    assert kind is not None
-    return kind

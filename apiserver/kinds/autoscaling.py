@@ -121,9 +121,7 @@ KINDS = (
         strategy=Strategy(
             default=_default,
             prepare_create=_prepare_create,
-            prepare_update=common.keep_status,
             validate=_validate,
-            status_prepare_update=common.keep_spec,
             status_validate_update=_validate_status,
             has_generation=False,
         ),

@@ -16,6 +16,7 @@ from dataclasses import replace
 from typing import TypeVar
 
 from apimachinery import objects
+from apimachinery.kinds.common import restore
 from apimachinery.objects import AnyObject, Object
 from apimachinery.schema.encode import complete
 from apimachinery.scheme import Strategy
@@ -105,9 +106,10 @@ KINDS = (
         strategy=Strategy(
             default=_changing_v2(_V2.strategy.default),
             prepare_create=_changing_v2(_V2.strategy.prepare_create),
-            prepare_update=_changing_v2(_V2.strategy.prepare_update),
+            # Annotations hold parts of spec and status, so the registry cannot keep the two apart.
+            prepare_update=_changing_v2(lambda new, old: restore(new, old, "status")),
             validate=_reading_v2(_V2.strategy.validate),
-            status_prepare_update=_changing_v2(_V2.strategy.status_prepare_update),
+            status_prepare_update=_changing_v2(lambda new, old: restore(new, old, "spec")),
             status_validate_update=_reading_v2(_V2.strategy.status_validate_update),
             has_generation=False,
         ),

@@ -102,14 +102,12 @@ def request_error(text: str) -> str:
 
 
 def _prepare_update(new: Object, old: Object) -> None:
-    """Keep spec and status: an update can change only the metadata of a request."""
+    """Keep the spec too: an update can change only the metadata of a request."""
     common.restore(new, old, "spec")
-    common.keep_status(new, old)
 
 
 def _prepare_status(new: Object, old: Object) -> None:
     """An update of the status keeps the approval conditions unchanged, including their times."""
-    common.keep_spec(new, old)
     conditions = _conditions(new)
     for name in APPROVAL:
         stored = _of_type(old, name)
@@ -120,7 +118,6 @@ def _prepare_status(new: Object, old: Object) -> None:
 
 def _prepare_approval(new: Object, old: Object) -> None:
     """An approval changes only the conditions."""
-    common.keep_spec(new, old)
     conditions = status_of(new).get("conditions")
     status = {name: value for name, value in status_of(old).items() if name != "conditions"}
     new["status"] = {**status, "conditions": conditions} if conditions else status

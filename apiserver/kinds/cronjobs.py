@@ -167,10 +167,8 @@ CRON_JOB = Kind(
     strategy=Strategy(
         default=_default_cron,
         prepare_create=common.drop_status,
-        prepare_update=common.keep_status,
         validate=_validate_cron,
         revalidate=_revalidate_cron,
-        status_prepare_update=common.keep_spec,
         warnings=_warnings,
     ),
 )

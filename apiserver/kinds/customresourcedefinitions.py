@@ -63,11 +63,6 @@ def _prepare_create(crd: Object) -> None:
     _store(crd)
 
 
-def _prepare_update(new: Object, old: Object) -> None:
-    common.keep_status(new, old)
-    _store(new)
-
-
 def _store(crd: Object) -> None:
     """Add the storage version to `status.storedVersions`."""
     status = {**(crd.get("status") or {})}
@@ -381,11 +376,10 @@ KINDS = (
         strategy=Strategy(
             default=_default,
             prepare_create=_prepare_create,
-            prepare_update=_prepare_update,
+            prepare_update=lambda new, old: _store(new),
             validate=_validate,
             revalidate=_validate,
             validate_update=_validate_update,
-            status_prepare_update=common.keep_spec,
             status_validate_update=_validate_status,
             warnings=_warnings,
             allow_unconditional_update=False,

@@ -88,13 +88,11 @@ def _template_count(daemon_set: Object) -> int:
 
 
 def _prepare_update(new: Object, old: Object) -> None:
-    common.keep_status(new, old)
     changed = not semantically_equal(spec_of(new).get("template"), spec_of(old).get("template"), POD_TEMPLATE)
     _count_templates(new, _template_count(old) + changed)
 
 
 def _prepare_status(new: Object, old: Object) -> None:
-    common.keep_spec(new, old)
     _count_templates(new, _template_count(old))
 
 

@@ -8,7 +8,7 @@ from typing import Any
 from apimachinery import field
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
-from apimachinery.kinds.common import column, number, spec_of, status_of
+from apimachinery.kinds.common import column, number, spec_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Scale, Strategy
 from apiserver.kinds import workloads
@@ -67,10 +67,6 @@ def _validate(deployment: Object) -> Iterator[Cause]:
 _BOUNDED = ("updatedReplicas", "readyReplicas", "availableReplicas")
 
 
-def _ready(deployment: Object) -> str:
-    return f"{status_of(deployment).get('readyReplicas', 0)}/{spec_of(deployment).get('replicas', 0)}"
-
-
 KINDS = (
     Kind(
         group="apps",
@@ -83,7 +79,7 @@ KINDS = (
         subresources=("scale", "status"),
         columns=(
             common.NAME,
-            column("Ready", _ready),
+            workloads.READY,
             column("Up-to-date", number("status", "updatedReplicas")),
             column("Available", number("status", "availableReplicas")),
             common.AGE,
@@ -94,11 +90,9 @@ KINDS = (
         strategy=Strategy(
             default=_default,
             prepare_create=common.drop_status,
-            prepare_update=common.keep_status,
             validate=_validate,
             revalidate=workloads.on_change(_validate),
             validate_update=workloads.validate_immutable("selector"),
-            status_prepare_update=common.keep_spec,
             status_keeps_metadata=("labels",),
             status_validate_update=workloads.status_rules(
                 ("replicas", *_BOUNDED, "unavailableReplicas", "terminatingReplicas"), _BOUNDED

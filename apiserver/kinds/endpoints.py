@@ -8,6 +8,7 @@ from typing import Any
 from apimachinery import field, meta
 from apimachinery import objects as o
 from apimachinery.errors import Cause
+from apimachinery.ipfamilies import host_port
 from apimachinery.kinds import checks, common
 from apimachinery.kinds.checks import PROTOCOLS
 from apimachinery.kinds.common import NONE, column
@@ -91,12 +92,8 @@ def _endpoints_cell(endpoints: Object) -> str:
         if not subset.get("ports"):
             found += addresses
         for port in subset.get("ports") or ():
-            found += [_join(address, port.get("port", 0)) for address in addresses]
+            found += [host_port(address, port.get("port", 0)) for address in addresses]
     return _shorten(found) if endpoints.get("subsets") else NONE  # empty if no address is ready
-
-
-def _join(address: str, port: int) -> str:
-    return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
 
 ENDPOINTS = Kind(

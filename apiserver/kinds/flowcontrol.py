@@ -278,8 +278,6 @@ def _kind(name: str, resource: str, columns: tuple[Any, ...], **steps: Any) -> K
         columns=columns,
         strategy=Strategy(
             prepare_create=common.drop_status,
-            prepare_update=common.keep_status,
-            status_prepare_update=common.keep_spec,
             status_keeps_metadata=common.USER_METADATA,
             status_validate_update=_validate_status,
             **steps,

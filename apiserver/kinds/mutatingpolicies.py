@@ -14,9 +14,9 @@ from apimachinery.scheme import Kind, Strategy
 from apiserver.kinds.policies import (
     GROUP,
     binding_causes,
-    conditions_changed,
     default_binding,
     default_policy,
+    has_new_conditions,
     param_kind_cell,
     param_ref_cell,
     shared_causes,
@@ -31,17 +31,9 @@ OPERATIONS = ("*", "CONNECT", "CREATE", "UPDATE")
 MEMBERS = {"ApplyConfiguration": "applyConfiguration", "JSONPatch": "jsonPatch"}
 
 
-def _validate(policy: Object) -> Iterator[Cause]:
-    yield from _policy(policy, conditions=True)
-
-
-def _revalidate(new: Object, old: Object) -> Iterator[Cause]:
-    yield from _policy(new, conditions=conditions_changed(new, old))
-
-
-def _policy(policy: Object, *, conditions: bool) -> Iterator[Cause]:
+def _policy(policy: Object, old: Object | None = None) -> Iterator[Cause]:
     spec = spec_of(policy)
-    yield from shared_causes(spec, conditions=conditions)
+    yield from shared_causes(spec, conditions=has_new_conditions(policy, old))
     wrong, scope = variable_causes(spec.get("variables") or (), policy_scope(spec, patches=True))
     yield from wrong
     for rule in (spec.get("matchConstraints") or {}).get("resourceRules") or ():
@@ -90,8 +82,8 @@ def _in(version: str) -> Callable[[Object], Object]:
 
 _POLICY = Strategy(
     default=default_policy,
-    validate=_validate,
-    revalidate=_revalidate,
+    validate=_policy,
+    revalidate=_policy,
     allow_unconditional_update=False,
 )
 _BINDING = Strategy(

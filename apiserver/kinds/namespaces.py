@@ -33,13 +33,7 @@ def _prepare_create(namespace: Object) -> None:
 
 def _prepare_update(new: Object, old: Object) -> None:
     """Keep spec.finalizers, which only the subresource `finalize` can change."""
-    finalizers = spec_of(old).get("finalizers")
-    spec = new.setdefault("spec", {})
-    if finalizers is None:
-        spec.pop("finalizers", None)
-    else:
-        spec["finalizers"] = finalizers
-    common.keep_status(new, old)
+    common.restore(common.spec_for(new), spec_of(old), "finalizers")
 
 
 def _validate(namespace: Object) -> Iterator[Cause]:
@@ -81,7 +75,6 @@ KINDS = (
             prepare_create=_prepare_create,
             prepare_update=_prepare_update,
             validate=_validate,
-            status_prepare_update=common.keep_spec,
             status_validate_update=_validate_status,
             subresource_rules={"finalize": UpdateRules(validate=common.revalidate(_validate))},
             fields=_fields,

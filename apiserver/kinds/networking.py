@@ -198,10 +198,8 @@ INGRESS = Kind(
     ),
     strategy=Strategy(
         prepare_create=lambda ingress: ingress.__setitem__("status", {"loadBalancer": {}}),
-        prepare_update=common.keep_status,
         validate=_validate_ingress,
         revalidate=_revalidate_ingress,
-        status_prepare_update=common.keep_spec,
         status_validate_update=_validate_ingress_status,
         warnings=_ingress_warnings,
         status_warnings=status_warnings,

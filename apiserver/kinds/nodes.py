@@ -168,13 +168,11 @@ def _warnings(node: Object, _old: Object | None) -> Iterator[str]:
 
 
 def _prepare_update(new: Object, old: Object) -> None:
-    common.keep_status(new, old)
     if "configSource" not in spec_of(old):
         common.spec_for(new).pop("configSource", None)
 
 
 def _status_prepare(new: Object, old: Object) -> None:
-    common.restore(new, old, "spec")
     if "config" not in status_of(old):
         status_of(new).pop("config", None)
 

@@ -48,22 +48,15 @@ def default_binding(binding: Object) -> None:
 # -- policies -----------------------------------------------------------------------------------------------
 
 
-def _validate_policy(policy: Object) -> Iterator[Cause]:
-    yield from _policy(policy, conditions=True)
+def has_new_conditions(new: Object, old: Object | None) -> bool:
+    """True if the match conditions must be validated. A new policy has no `old`."""
+    names = ("matchConditions", "paramKind")
+    return old is None or any(spec_of(new).get(name) != spec_of(old).get(name) for name in names)
 
 
-def _revalidate_policy(new: Object, old: Object) -> Iterator[Cause]:
-    yield from _policy(new, conditions=conditions_changed(new, old))
-
-
-def conditions_changed(new: Object, old: Object) -> bool:
-    """True if the match conditions must be validated again."""
-    return any(spec_of(new).get(name) != spec_of(old).get(name) for name in ("matchConditions", "paramKind"))
-
-
-def _policy(policy: Object, *, conditions: bool) -> Iterator[Cause]:
+def _policy(policy: Object, old: Object | None = None) -> Iterator[Cause]:
     spec = spec_of(policy)
-    yield from shared_causes(spec, conditions=conditions)
+    yield from shared_causes(spec, conditions=has_new_conditions(policy, old))
     wrong, scope = variable_causes(spec.get("variables") or (), policy_scope(spec))
     yield from wrong
     validations, annotations = spec.get("validations") or (), spec.get("auditAnnotations") or ()
@@ -260,10 +253,8 @@ KINDS = (
         strategy=Strategy(
             default=default_policy,
             prepare_create=common.drop_status,
-            prepare_update=common.keep_status,
-            validate=_validate_policy,
-            revalidate=_revalidate_policy,
-            status_prepare_update=common.keep_spec,
+            validate=_policy,
+            revalidate=_policy,
             status_keeps_metadata=common.USER_METADATA,
             status_validate_update=_validate_status,
             allow_unconditional_update=False,

@@ -61,9 +61,7 @@ KINDS = (
         ),
         strategy=Strategy(
             prepare_create=_prepare_create,
-            prepare_update=common.keep_status,
             validate=_validate,
-            status_prepare_update=common.keep_spec,
             status_validate_update=_status_validate,
             allow_unconditional_update=False,
         ),

@@ -248,10 +248,8 @@ RESOURCE_QUOTA = Kind(
     ),
     strategy=Strategy(
         prepare_create=common.drop_status,
-        prepare_update=common.keep_status,
         validate=_validate_quota,
         validate_update=_validate_quota_update,
-        status_prepare_update=common.keep_spec,
         status_validate_update=_validate_quota_status,
         has_generation=False,
     ),

@@ -154,10 +154,8 @@ KINDS = (
         strategy=Strategy(
             has_generation=False,
             prepare_create=common.drop_status,
-            prepare_update=common.keep_status,
             validate=_validate_cidr,
             validate_update=_validate_cidr_update,
-            status_prepare_update=common.keep_spec,
             status_keeps_metadata=common.USER_METADATA,
         ),
     ),

@@ -60,7 +60,6 @@ def _drop_internal_policy(spec: ServiceSpec) -> None:
 
 
 def _prepare_update(new: Object, old: Object) -> None:
-    common.keep_status(new, old)
     spec, before = spec_of(new), spec_of(old)
     _drop_for_type(spec, before)
     _drop_internal_policy(new["spec"])
@@ -149,7 +148,6 @@ SERVICE = Kind(
         validate=servicerules.validate,
         revalidate=servicerules.revalidate,
         validate_update=servicerules.validate_update,
-        status_prepare_update=common.keep_spec,
         status_validate_update=servicerules.validate_status,
         warnings=servicerules.warnings,
         status_warnings=servicerules.status_warnings,

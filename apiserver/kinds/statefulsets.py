@@ -10,7 +10,7 @@ from apimachinery.api import PodTemplateSpec
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.claimrules import validate_claim_spec
-from apimachinery.kinds.common import column, spec_of, status_of
+from apimachinery.kinds.common import column, spec_of
 from apimachinery.kinds.pod.defaults import default_claim_template, default_template
 from apimachinery.kinds.pod.spec import validate_template
 from apimachinery.kinds.pod.volumewarnings import claim_warnings
@@ -143,10 +143,6 @@ def _prepare_create(stateful_set: Object) -> None:
     stateful_set["status"] = {"replicas": 0, "availableReplicas": 0}
 
 
-def _ready(stateful_set: Object) -> str:
-    return f"{status_of(stateful_set).get('readyReplicas', 0)}/{spec_of(stateful_set).get('replicas', 0)}"
-
-
 STATEFUL_SET = Kind(
     group="apps",
     version="v1",
@@ -157,15 +153,13 @@ STATEFUL_SET = Kind(
     short_names=("sts",),
     categories=common.ALL,
     subresources=("scale", "status"),
-    columns=(common.NAME, column("Ready", _ready), common.AGE, common.CONTAINERS, common.IMAGES),
+    columns=(common.NAME, workloads.READY, common.AGE, common.CONTAINERS, common.IMAGES),
     strategy=Strategy(
         default=_default,
         prepare_create=_prepare_create,
-        prepare_update=common.keep_status,
         validate=_validate,
         revalidate=workloads.on_change(_validate),
         validate_update=_only_mutable,
-        status_prepare_update=common.keep_spec,
         status_validate_update=workloads.status_rules(
             ("replicas", *_BOUNDED), _BOUNDED, ready="status.readyReplicas"
         ),

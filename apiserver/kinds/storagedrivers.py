@@ -247,10 +247,8 @@ VOLUME_ATTACHMENT = Kind(
     ),
     strategy=Strategy(
         prepare_create=_prepare_attachment,
-        prepare_update=common.keep_status,
         validate=_validate_attachment,
         validate_update=_validate_attachment_update,
-        status_prepare_update=common.keep_spec,
         status_keeps_metadata=common.USER_METADATA,
         status_validate_update=common.revalidate(_validate_attachment),
         has_generation=False,

@@ -18,9 +18,9 @@ from apimachinery.kinds import common, resourcenames
 from apimachinery.kinds.claimrules import validate_claim_spec
 from apimachinery.kinds.common import column, spec_of, status_of
 from apimachinery.kinds.pod.volumewarnings import claim_warnings
+from apimachinery.persistentvolumes import CLASS_ANNOTATION
 from apimachinery.scheme import Kind, Strategy
 from apiserver.kinds import volumes
-from apiserver.kinds.volumes import CLASS_ANNOTATION
 from componentbase import features
 
 _OLD_DATA_SOURCES = (("", "PersistentVolumeClaim"), ("snapshot.storage.k8s.io", "VolumeSnapshot"))
@@ -46,7 +46,6 @@ def _prepare_create(claim: PersistentVolumeClaim) -> None:
 
 
 def _prepare_update(new: PersistentVolumeClaim, old: PersistentVolumeClaim) -> None:
-    new["status"] = status_of(old)
     _drop_unsupported_sources(spec_of(new), spec_of(old))
     _copy_source(spec_of(new))
 
@@ -192,7 +191,6 @@ KINDS = (
             prepare_update=_prepare_update,
             validate=_validate,
             validate_update=_validate_update,
-            status_prepare_update=common.keep_spec,
             status_validate_update=_validate_status,
             warnings=_warnings,
             has_generation=False,

@@ -21,6 +21,7 @@ from apimachinery.kinds.pod.volumes import iscsi_name
 from apimachinery.kinds.pod.volumewarnings import source_warnings
 from apimachinery.kinds.pod.warnings import node_term_warnings
 from apimachinery.objects import AnyObject, Object
+from apimachinery.persistentvolumes import CLASS_ANNOTATION, class_of
 from apimachinery.scheme import Kind, Strategy
 from apiserver.kinds import volumespecs
 from componentbase import features
@@ -32,7 +33,6 @@ _SHORT_MODES = {
     "ReadWriteMany": "RWX",
     "ReadWriteOncePod": "RWOP",
 }
-CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
 _MOUNT_ANNOTATION = "volume.beta.kubernetes.io/mount-options"
 _WITH_MOUNT_ANNOTATION = {
     *("awsElasticBlockStore", "azureDisk", "azureFile", "cephfs", "cinder", "gcePersistentDisk", "glusterfs"),
@@ -50,11 +50,6 @@ _STABLE_LABELS = {
 
 def modes_text(modes: Sequence[str] | None) -> str:
     return ",".join(_SHORT_MODES[mode] for mode in _SHORT_MODES if mode in (modes or ()))
-
-
-def _class_of(obj: AnyObject) -> str:
-    annotated = o.annotations_of(obj).get(CLASS_ANNOTATION)
-    return str(annotated if annotated is not None else spec_of(obj).get("storageClassName") or "")
 
 
 def class_annotation_warnings(obj: AnyObject) -> Iterator[str]:
@@ -172,7 +167,7 @@ def _phase(obj: AnyObject) -> str:
 
 PHASE_COLUMN = column("Status", _phase)
 CLASS_COLUMNS = (
-    column("StorageClass", _class_of),
+    column("StorageClass", class_of),
     column("VolumeAttributesClass", lambda obj: spec_of(obj).get("volumeAttributesClassName", UNSET)),
 )
 MODE_COLUMN = column("VolumeMode", common.text("spec", "volumeMode", absent=UNSET), wide=True)
@@ -201,12 +196,10 @@ PERSISTENT_VOLUME = Kind(
     strategy=Strategy(
         default=_default_volume,
         prepare_create=_create_pending,
-        prepare_update=common.keep_status,
         validate=_validate_volume,
         validate_update=_validate_volume_update,
         warnings=_volume_warnings,
         stamp=_stamp_phase,
-        status_prepare_update=common.keep_spec,
         has_generation=False,
     ),
 )

@@ -19,6 +19,9 @@ from apimachinery.objects import Object
 from apimachinery.scheme import OfKind
 
 HISTORY = 10  # the default revisionHistoryLimit of Deployments, DaemonSets and StatefulSets
+READY = common.column(
+    "Ready", lambda obj: f"{status_of(obj).get('readyReplicas', 0)}/{spec_of(obj).get('replicas', 0)}"
+)
 Rule = Callable[[OfKind], Iterable[Cause]]
 UpdateRule = Callable[[Object, Object], Iterable[Cause]]
 

@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from apimachinery.scheme import Kind
 from apiserver.storage.cacher import Cacher
 from componentbase.backoff import Backoff
+from componentbase.tasks import wait_at_most
 
 
 async def follow(cacher: Cacher, kinds: Iterable[Kind], run_pass: Callable[[], Awaitable[bool]]) -> None:
@@ -25,6 +26,4 @@ async def follow(cacher: Cacher, kinds: Iterable[Kind], run_pass: Callable[[], A
             if is_complete:
                 backoff.reset()
             # The back-off of one object does not delay the change of another.
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(None if is_complete else backoff.next()):
-                    await changed.wait()
+            await wait_at_most(None if is_complete else backoff.next(), changed)

@@ -281,11 +281,10 @@ class Registry:
 
         async def delete_remaining() -> None:
             for entry in remaining:
-                try:
+                with errors.ignoring(
+                    errors.is_not_found
+                ):  # if someone else was faster, the goal is reached too
                     await self.delete(replace(call, namespace=entry.namespace, name=entry.name), options)
-                except errors.StatusError as error:
-                    if not errors.is_not_found(error):  # if someone else was faster, the goal is reached too
-                        raise
 
         # A deletion mostly waits for etcd. So several workers run at once, and draw from one iterator.
         workers = min(PARALLEL_DELETIONS, len(listing.entries))

@@ -11,7 +11,6 @@ from apimachinery.kinds import common
 from apimachinery.kinds.pod.annotations import validate_annotations, validate_changes
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Scheme
-from apiserver.extensions.conditions import with_condition
 from apiserver.registry.call import Call
 from apiserver.registry.deletion import check_preconditions
 from apiserver.registry.registry import Registry
@@ -36,8 +35,7 @@ class Bindings(VirtualResource):
 
     async def create(self, call: Call, obj: Object) -> Object:
         """The Binding has passed the write path. The pod does not: no update may set its node."""
-        pods = self._scheme.resource("", "v1", "pods")
-        assert pods is not None
+        pods = self._scheme.built_in("", "pods")
         write = Call("update", pods, call.namespace, call.name, call.user, dry_run=call.dry_run)
         storage = self._registry.storage
 
@@ -66,7 +64,7 @@ def _bound(unbound: Object, binding: Object, now: float) -> Object:
     if features.enabled("ClearingNominatedNodeNameAfterBinding"):
         status.pop("nominatedNodeName", None)
     scheduled = {"type": "PodScheduled", "status": "True", "lastProbeTime": None}
-    status["conditions"] = with_condition(status.get("conditions") or [], scheduled, now)
+    status["conditions"] = o.set_condition_at(status.get("conditions") or [], scheduled, now)
     return pod
 
 

@@ -11,7 +11,6 @@ from apimachinery import objects as o
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Scheme
-from apiserver.extensions.conditions import with_condition
 from apiserver.registry import deletion
 from apiserver.registry.call import Call
 from apiserver.registry.registry import Registry
@@ -92,7 +91,7 @@ class Evictions(VirtualResource):
             async def mark(pod: Object) -> Object:
                 deletion.check_preconditions(call.kind, pod, chosen.uid, chosen.resource_version)
                 status, now = pod.setdefault("status", {}), self._registry.settings.now()
-                status["conditions"] = with_condition(status.get("conditions") or [], EVICTED, now)
+                status["conditions"] = o.set_condition_at(status.get("conditions") or [], EVICTED, now)
                 return pod
 
             marked, _ = await self._registry.update(replace(call, verb="update", subresource="status"), mark)
@@ -102,8 +101,7 @@ class Evictions(VirtualResource):
 
     def _budget_of(self, pod: Object) -> Object | None:
         """Find the budget that selects a pod, None if there is none. Raises 500 if there are several."""
-        kind = self._scheme.resource("policy", "v1", "poddisruptionbudgets")
-        assert kind is not None
+        kind = self._scheme.built_in("policy", "poddisruptionbudgets")
         found = []
         for entry in self._registry.cacher.of(kind).scan(f"{pod['metadata']['namespace']}/"):
             budget = entry.decoded()
@@ -119,8 +117,7 @@ class Evictions(VirtualResource):
 
         The server writes with its own identity, because the client needs no permission to update budgets.
         """
-        kind = self._scheme.resource("policy", "v1", "poddisruptionbudgets")
-        assert kind is not None
+        kind = self._scheme.built_in("policy", "poddisruptionbudgets")
         fields, now = budget["metadata"], self._registry.settings.now()
         own = Call("update", kind, fields["namespace"], fields["name"], LOOPBACK, "status", writer=None)
         own.dry_run = call.dry_run
@@ -178,7 +175,7 @@ def spend(pod: str, now: float) -> Callable[[Object], Awaitable[Object]]:
         if allowed == 1:
             condition = {"type": "DisruptionAllowed", "status": "False", "reason": "InsufficientPods"}
             condition |= {"message": "", "observedGeneration": status.get("observedGeneration", 0)}
-            status["conditions"] = with_condition(status.get("conditions") or [], condition, now)
+            status["conditions"] = o.set_condition_at(status.get("conditions") or [], condition, now)
         status["disruptedPods"] = {**(status.get("disruptedPods") or {}), pod: o.format_time(now)}
         return budget
 

@@ -153,8 +153,7 @@ class NodeProxy:
         return (await self._registry.reader.get(kind, request.info.namespace, request.info.name)).decoded()
 
     async def _kubelet_of_pod(self, pod: Object) -> str:
-        nodes = self._scheme.resource("", "v1", "nodes")
-        assert nodes is not None
+        nodes = self._scheme.built_in("", "nodes")
         node = (await self._registry.reader.get(nodes, "", pod["spec"]["nodeName"], "0")).decoded()
         return self._kubelet_of_node(node)
 

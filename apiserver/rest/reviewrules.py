@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from apimachinery import field, meta
+from apimachinery import field, selectors
 from apimachinery.errors import Cause
 
 Spec = Mapping[str, Any]
@@ -25,7 +25,7 @@ def validate(review: Mapping[str, Any], namespace: str, *, own: bool) -> Iterato
         yield field.invalid(_PLACES, None, _ONE)
     if not own and not spec.get("user") and not spec.get("groups"):
         yield field.invalid("spec.user", "", "at least one of user or group must be specified")
-    for name, rule in (("fieldSelector", _field), ("labelSelector", _label)):
+    for name, rule in (("fieldSelector", _field), ("labelSelector", selectors.validate_expression)):
         selector = (resource or {}).get(name)
         if selector is not None:
             yield from _selector(selector, f"{_PLACES}.{name}", rule)
@@ -49,32 +49,14 @@ def _selector(selector: Spec, path: str, rule: Any) -> Iterator[Cause]:
         detail = f"when {path} is specified, requirements or rawSelector is required"
         yield field.required(f"{path}.requirements", detail)
     for at, requirement in enumerate(requirements or ()):
-        yield from rule(requirement, f"{path}.requirements[{at}]")
+        here = f"{path}.requirements[{at}]"
+        # Unknown operators are accepted, because a newer client may use them.
+        yield from (cause for cause in rule(requirement, here) if cause.field != f"{here}.operator")
 
 
 def _field(requirement: Spec, path: str) -> Iterator[Cause]:
     if not requirement.get("key"):
         yield field.required(f"{path}.key", "must be specified")
-    yield from _values(requirement, path)
-
-
-def _label(requirement: Spec, path: str) -> Iterator[Cause]:
-    yield from _values(requirement, path)
-    key = requirement.get("key") or ""
-    for problem in meta.qualified_name(key):
-        yield field.invalid(f"{path}.key", key, problem)
-    for at, value in enumerate(requirement.get("values") or ()):
-        for problem in meta.label_value(value):
-            yield field.invalid(f"{path}.values[{at}]", value, problem)
-
-
-def _values(requirement: Spec, path: str) -> Iterator[Cause]:
-    """Check the values for the known operators.
-    Unknown operators are accepted, because a newer client may use them.
-    """
-    operator, values = requirement.get("operator"), requirement.get("values")
-    if operator in ("In", "NotIn") and not values:
-        yield field.required(f"{path}.values", "must be specified when `operator` is 'In' or 'NotIn'")
-    if operator in ("Exists", "DoesNotExist") and values:
-        detail = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"
-        yield field.forbidden(f"{path}.values", detail)
+    yield from selectors.validate_operator(
+        requirement.get("operator", ""), requirement.get("values") or (), path
+    )

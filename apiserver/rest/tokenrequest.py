@@ -131,8 +131,7 @@ class TokenRequests(VirtualResource):
 
     def _node_claim(self, name: str) -> dict[str, str]:
         """A node that does not exist is named without a UID."""
-        nodes = self._scheme.resource("", "v1", "nodes")
-        assert nodes is not None
+        nodes = self._scheme.built_in("", "nodes")
         entry = self._registry.cacher.of(nodes).get(name)
         return {"name": name, "uid": o.uid(entry.decoded())} if entry else {"name": name}
 

@@ -25,6 +25,7 @@ from apimachinery.scheme import Converter, Kind
 from apiserver.storage.entries import decode_before_conversion
 from apiserver.storage.watchcache import Entry, ResourceCache
 from componentbase.backoff import Backoff
+from componentbase.tasks import wait_at_most
 
 logger = logging.getLogger("apiserver.cacher")
 
@@ -135,11 +136,7 @@ class CacheConverter:
         self._failures += 1
         self._wanted.clear()
         await self._notify()
-        try:
-            async with asyncio.timeout(delay):
-                await self._wanted.wait()
-        except TimeoutError:
-            return
+        await wait_at_most(delay, self._wanted)
 
     def _skip_replaced_states(self) -> None:
         """If an object waits with several states, merge all steps into one that has only the newest."""

@@ -8,8 +8,8 @@ from apimachinery import objects as o
 from apimachinery.api import Node
 from apimachinery.objects import Object
 from cloudcontroller.cloud import CloudError
-from cloudcontroller.nodes import conditions, plan
-from cloudcontroller.nodes.conditions import SHUT_DOWN, UNINITIALIZED
+from cloudcontroller.nodes import plan
+from cloudcontroller.nodes.taints import SHUT_DOWN, UNINITIALIZED, has_taint, without_taint
 from cloudcontroller.runtime import Context, Periodic
 from componentbase.failures import Contained
 from kubeclient.manager.loops import ignore_not_found
@@ -31,7 +31,7 @@ class NodeController(Periodic):
         self.nodes.add_handler(self.wake, self._on_update, lambda _: None)
 
     def _on_update(self, old: Node, new: Node) -> None:
-        if conditions.has_taint(new, UNINITIALIZED) or o.labels(old) != o.labels(new):
+        if has_taint(new, UNINITIALIZED) or o.labels(old) != o.labels(new):
             self.wake()
 
     async def step(self) -> None:
@@ -45,7 +45,7 @@ class NodeController(Periodic):
         name = o.name(node)
         instance = await self.cloud.instance(name, plan.provider_id(node))
         if instance is None:
-            if conditions.has_taint(node, UNINITIALIZED):
+            if has_taint(node, UNINITIALIZED):
                 raise CloudError(f"no instance of the name {name}")
             return
         addresses = plan.addresses(node, instance)
@@ -82,10 +82,10 @@ class NodeLifecycleController(Periodic):
 
     async def _look_at(self, node: Node) -> None:
         if not plan.is_silent(node):
-            if conditions.has_taint(node, SHUT_DOWN):
-                await self._set_taints(node, conditions.without_taint(node, SHUT_DOWN))
+            if has_taint(node, SHUT_DOWN):
+                await self._set_taints(node, without_taint(node, SHUT_DOWN))
             return
-        if conditions.has_taint(node, UNINITIALIZED):
+        if has_taint(node, UNINITIALIZED):
             return  # not initialized yet, so it may not belong to this cloud
         instance = await self.cloud.instance(o.name(node), plan.provider_id(node))
         if instance is None:
@@ -100,7 +100,7 @@ class NodeLifecycleController(Periodic):
         text = f"Deleting node {name} because it does not exist in the cloud provider"
         self.event(node, NODES, "DeletingNode", text)
         self.log.info("deleting node: it is not in the cloud", extra={"node": name})
-        await self.client.delete(NODES, name, options={"preconditions": {"uid": o.uid(node)}})
+        await self.client.delete_object(NODES, node)
 
     async def _set_taints(self, node: Node, taints: list[Object]) -> None:
         version = {"resourceVersion": node["metadata"]["resourceVersion"]}

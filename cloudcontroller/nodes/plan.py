@@ -8,8 +8,7 @@ from typing import Any
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from cloudcontroller.cloud import Instance
-from cloudcontroller.nodes import conditions
-from cloudcontroller.nodes.conditions import NO_SCHEDULE, SHUT_DOWN, UNINITIALIZED
+from cloudcontroller.nodes.taints import NO_SCHEDULE, SHUT_DOWN, UNINITIALIZED, has_taint, without_taint
 
 PROVIDED_IP = "alpha.kubernetes.io/provided-node-ip"
 # Each value has two labels: the present name, and an old one for old selectors.
@@ -29,8 +28,8 @@ def initialisation(node: Mapping[str, Any], instance: Instance) -> Object:
     spec: Object = {}
     if not provider_id(node):
         spec["providerID"] = instance.provider_id
-    if conditions.has_taint(node, UNINITIALIZED):
-        spec["taints"] = conditions.without_taint(node, UNINITIALIZED) or None
+    if has_taint(node, UNINITIALIZED):
+        spec["taints"] = without_taint(node, UNINITIALIZED) or None
     labels = missing_labels(node, instance)
     patch: Object = {}
     if labels:
@@ -73,13 +72,13 @@ def addresses(node: Mapping[str, Any], instance: Instance) -> list[Object] | Non
 
 def is_silent(node: Mapping[str, Any]) -> bool:
     """True if the node does not report that it is ready: only then is its instance looked up."""
-    ready = conditions.find(node, "Ready")
+    ready = o.condition(node, "Ready")
     return ready is None or ready.get("status") != "True"
 
 
 def with_shutdown_taint(node: Mapping[str, Any], now: float) -> list[Object] | None:
     """`spec.taints` with the taint for a switched-off instance; None if it is already there."""
-    if conditions.has_taint(node, SHUT_DOWN):
+    if has_taint(node, SHUT_DOWN):
         return None
     taint = {"key": SHUT_DOWN, "effect": NO_SCHEDULE, "timeAdded": o.format_time(now)}
-    return [*conditions.taints(node), taint]
+    return [*(o.spec(node).get("taints") or ()), taint]

@@ -5,13 +5,13 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from apimachinery import nodenetwork
 from apimachinery import objects as o
 from apimachinery.api import Node
 from apimachinery.objects import Object
 from cloudcontroller.cloud import Route
-from cloudcontroller.nodes import conditions
 from componentbase import dualstack
 
 CONDITION = "NetworkUnavailable"
@@ -65,9 +65,8 @@ def _inside(cidr: str, cluster: ipaddress.IPv4Network | ipaddress.IPv6Network) -
 
 def network_condition(node: Node, routed: bool, now: float) -> list[Object] | None:
     """Return the node's conditions with NetworkUnavailable updated, or None if nothing changes."""
-    current = conditions.find(node, CONDITION)
     status = "False" if routed else "True"
-    if current is not None and current.get("status") == status:
+    if o.condition_status(node, CONDITION) == status:
         return None
     stamp = o.format_time(now)
     fresh = {
@@ -80,4 +79,5 @@ def network_condition(node: Node, routed: bool, now: float) -> list[Object] | No
         "lastHeartbeatTime": stamp,
         "lastTransitionTime": stamp,
     }
-    return conditions.replaced(node, fresh)
+    conditions: list[Any] = o.status(node).get("conditions") or []
+    return o.set_condition(conditions, fresh)

@@ -125,7 +125,7 @@ def status_of(service: Mapping[str, Any], address: str, now: float) -> Object:
     conditions, is_published = o.status(service).get("conditions") or [], bool(address)
     if address and IPv4Address(address).is_loopback:
         assigned = {"type": publishing.ASSIGNED, "status": "True", "reason": "Assigned", "message": address}
-        conditions = publishing.with_condition(conditions, assigned, now)
+        conditions = o.set_condition_at(conditions, assigned, now)
         stays = address in ingress_ips(service) and not publishing.error(service)
         is_published = stays or publishing.is_open(service, address)
     else:

@@ -35,7 +35,7 @@ import logging
 import socket
 import ssl
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from dataclasses import replace
 from email.utils import formatdate
 from functools import lru_cache, partial
@@ -57,7 +57,6 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-Take = Callable[[bytes], Awaitable[RawStream]]
 Push = Callable[[bytes], bool]
 """Adds bytes to the body of a response that has started and has no length. With it, one callback can serve
 many watches. It returns False if the client is slow or gone: then nothing was written, and `send` must wait.

@@ -7,7 +7,6 @@ import logging
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
@@ -30,6 +29,7 @@ from controllers.addons.plan import (
 from controllers.addons.watches import Watches
 from controllers.discovery import Surface, discover, is_not_served
 from controllers.runtime import ignore_not_found
+from kubeclient.manager.loops import ignore_already_exists
 from kubeclient.resources import GVR, STATEFULSETS
 from kubeclient.rest import APPLY, ConnectionFailed, RestClient
 
@@ -208,8 +208,8 @@ class AddonController:
             elif verb is Verb.RELABEL:
                 await self._relabel(key, gvr)
             else:
-                options = {"preconditions": {"uid": o.uid(live[key])}, "propagationPolicy": "Background"}
-                await ignore_not_found(self._client.delete(gvr, key.name, key.namespace, options=options))
+                request = self._client.delete_object(gvr, live[key], propagationPolicy="Background")
+                await ignore_not_found(request)
                 log.info("deleted, since no manifest holds it", extra={"object": str(key)})
         except StatusError as error:
             self._log_once(str(key), f"{verb}: {error}")
@@ -237,11 +237,8 @@ class AddonController:
 
     async def _create(self, key: Key, want: Desired) -> None:
         """Create the object. One that exists without a mode was not in the list: it only gets the mode."""
-        try:
-            await self._client.create(want.gvr, want.obj, key.namespace, params=AS)
-        except StatusError as error:
-            if not errors.is_already_exists(error):
-                raise
+        request = self._client.create(want.gvr, want.obj, key.namespace, params=AS)
+        if await ignore_already_exists(request) is None:
             await self._relabel(key, want.gvr)
 
     async def _relabel(self, key: Key, gvr: GVR) -> None:

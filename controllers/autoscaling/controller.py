@@ -81,9 +81,7 @@ class HorizontalPodAutoscalerController(Controller):
         memory.spec, memory.due = o.spec(hpa), now + period
         status = await self._reconcile(hpa, memory)
         if _stated(status) != _stated(o.status(hpa)):
-            await ignore_not_found(
-                self.client.update(HORIZONTALPODAUTOSCALERS, o.with_status(hpa, status), subresource="status")
-            )
+            await ignore_not_found(self.client.update_status(HORIZONTALPODAUTOSCALERS, hpa, status))
         return period
 
     async def _reconcile(self, hpa: HorizontalPodAutoscaler, memory: Memory) -> Object:
@@ -241,17 +239,8 @@ class HorizontalPodAutoscalerController(Controller):
     def _with(self, status: Mapping[str, object], kind: str, value: str, reason: str, message: str) -> Object:
         """The status with one condition set. lastTransitionTime changes only with the condition's status."""
         old: Sequence[Object] = status.get("conditions") or []  # type: ignore[assignment]
-        found = o.find_condition(old, kind) or {}
-        same = found.get("status") == value
-        stamp = found["lastTransitionTime"] if same else o.format_time(self.clock.now())
-        new = {
-            "type": kind,
-            "status": value,
-            "lastTransitionTime": stamp,
-            "reason": reason,
-            "message": message,
-        }
-        return {**status, "conditions": o.set_condition(old, new)}
+        new = {"type": kind, "status": value, "reason": reason, "message": message}
+        return {**status, "conditions": o.set_condition_at(old, new, self.clock.now())}
 
 
 def _stated(status: Object) -> Object:

@@ -163,8 +163,4 @@ class CSRCleaner(Periodic):
         for csr in self.requests.store.list():
             with Contained(self.log, "request not deleted", key=o.name(csr)):
                 if is_due(csr, now):
-                    await self._delete(csr)
-
-    async def _delete(self, csr: CertificateSigningRequest) -> None:
-        options = {"preconditions": {"uid": o.uid(csr)}}
-        await ignore_not_found(self.client.delete(CERTIFICATESIGNINGREQUESTS, o.name(csr), options=options))
+                    await ignore_not_found(self.client.delete_object(CERTIFICATESIGNINGREQUESTS, csr))

@@ -155,9 +155,8 @@ class CronJobController(Controller):
         return job
 
     async def _delete_job(self, cj: CronJob, job: Job) -> None:
-        options = {"propagationPolicy": "Background", "preconditions": {"uid": o.uid(job)}}
         try:
-            await self.client.delete(JOBS, o.name(job), o.namespace(cj), options=options)
+            await self.client.delete_object(JOBS, job, propagationPolicy="Background")
         except errors.StatusError as error:
             if not errors.is_not_found(error) and not errors.is_conflict(error):
                 self.warn(cj, CRONJOBS, "FailedDelete", f"Deleted job: {error}")
@@ -168,9 +167,7 @@ class CronJobController(Controller):
         self.event(cj, CRONJOBS, "SuccessfulDelete", f"Deleted job {o.name(job)}")
 
     async def _write_status(self, cj: CronJob, status: CronJobStatus) -> CronJob | None:
-        written = await ignore_not_found(
-            self.client.update(CRONJOBS, o.with_status(cj, status), subresource="status")
-        )
+        written = await ignore_not_found(self.client.update_status(CRONJOBS, cj, status))
         if written is not None:
             self.wrote_crons.wrote(o.key(cj), written)
         return written

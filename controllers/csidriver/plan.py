@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from apimachinery import objects as o
+from apimachinery import persistentvolumes as pv
 from apimachinery.api import (
     PersistentVolume,
     PersistentVolumeClaim,
@@ -19,7 +20,6 @@ from apimachinery.api import (
 from apimachinery.objects import Object
 from componentbase.csi.pb import csi_pb2 as pb
 from controllers.localpath.plan import FINALIZER, Settings, Unprovisionable, volume_name
-from controllers.volumes import model as m
 from kubeclient.resources import PERSISTENTVOLUMES
 
 STORAGE = "storage"
@@ -53,7 +53,7 @@ def request_for(
     options = storage_class.get("mountOptions") or ()
     return pb.CreateVolumeRequest(
         name=volume_name(claim),
-        capacity_range=pb.CapacityRange(required_bytes=m.requested(claim).value()),
+        capacity_range=pb.CapacityRange(required_bytes=pv.requested(claim).value()),
         volume_capabilities=list(_capabilities(claim, options)),
         parameters=parameters,
         accessibility_requirements=pb.TopologyRequirement(requisite=[node], preferred=[node]),
@@ -63,7 +63,7 @@ def request_for(
 def _capabilities(claim: PersistentVolumeClaim, options: Iterable[str]) -> Iterable[pb.VolumeCapability]:
     for mode in o.spec(claim).get("accessModes") or ():
         made = pb.VolumeCapability(access_mode=_Mode(mode=_MODES[mode]))
-        if m.mode_of(claim) == "Block":
+        if pv.mode_of(claim) == "Block":
             made.block.SetInParent()
         else:
             made.mount.CopyFrom(pb.VolumeCapability.MountVolume(mount_flags=options))
@@ -77,10 +77,10 @@ def new_volume(
     spec: dict[str, Any] = {
         "capacity": {STORAGE: _size(made.capacity_bytes) or o.spec(claim)["resources"]["requests"][STORAGE]},
         "accessModes": list(o.spec(claim).get("accessModes") or ()),
-        "volumeMode": m.mode_of(claim),
+        "volumeMode": pv.mode_of(claim),
         "persistentVolumeReclaimPolicy": storage_class.get("reclaimPolicy") or "Delete",
         "storageClassName": o.name(storage_class),
-        "claimRef": m.reference_to(claim),
+        "claimRef": pv.reference_to(claim),
         "csi": {"driver": settings.provisioner, "volumeHandle": made.volume_id},
     }
     if made.volume_context:
@@ -95,7 +95,7 @@ def new_volume(
         "kind": PERSISTENTVOLUMES.kind,
         "metadata": {
             "name": volume_name(claim),
-            "annotations": {m.PROVISIONED_BY: settings.provisioner},
+            "annotations": {pv.PROVISIONED_BY: settings.provisioner},
             "finalizers": [FINALIZER],
         },
         "spec": spec,
@@ -129,7 +129,7 @@ def unfinished(claim: PersistentVolumeClaim) -> bool:
     allocated = (status.get("allocatedResources") or {}).get(STORAGE)
     stage = str((status.get("allocatedResourceStatuses") or {}).get(STORAGE, ""))
     done = stage.startswith("Node") or stage == CONTROLLER_INFEASIBLE
-    return not done or allocated is None or m.size(allocated) != m.requested(claim)
+    return not done or allocated is None or pv.size(allocated) != pv.requested(claim)
 
 
 def resizing(claim: PersistentVolumeClaim, now: str) -> Object:

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Any, ClassVar
 
-from apimachinery import errors
 from apimachinery import objects as o
+from apimachinery import persistentvolumes as pv
 from apimachinery.api import PersistentVolume, PersistentVolumeClaim
 from componentbase.csi.client import DriverFailure, invoke
 from componentbase.csi.pb import csi_pb2 as pb
@@ -18,7 +18,7 @@ from controllers.localpath import plan as shared
 from controllers.localpath.plan import FINALIZER, Settings, Unprovisionable
 from controllers.mutationcache import MutationCache
 from controllers.runtime import Context, Controller, TryAgain, ignore_not_found
-from controllers.volumes import model as m
+from kubeclient.manager.loops import ignore_already_exists
 from kubeclient.resources import PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, STORAGECLASSES
 
 TIMEOUT = 60.0
@@ -47,7 +47,7 @@ class ProvisionerController(Controller):
 
     def _topology_for(self, claim: PersistentVolumeClaim) -> pb.Topology | None:
         """Where the claim's volume belongs, or None if this provisioner must not create it."""
-        return self.topology if o.annotations_of(claim).get(m.SELECTED_NODE) == self.node else None
+        return self.topology if o.annotations_of(claim).get(pv.SELECTED_NODE) == self.node else None
 
     def _may_delete(self, volume: PersistentVolume) -> bool:
         return p.is_at(volume, self.topology)
@@ -72,34 +72,26 @@ class ProvisionerController(Controller):
         return None
 
     async def _provision(self, claim: PersistentVolumeClaim, topology: pb.Topology) -> None:
-        storage_class = self.classes.store.get(m.class_of(claim)) or {}
+        storage_class = self.classes.store.get(pv.class_of(claim)) or {}
         try:
             request = p.request_for(claim, storage_class, topology)
             self._in_progress.add(request.name)
             made = await invoke(self.driver, "CreateVolume", request, TIMEOUT)
         except (Unprovisionable, DriverFailure) as error:
-            text = f'failed to provision volume with StorageClass "{m.class_of(claim)}": {error}'
+            text = f'failed to provision volume with StorageClass "{pv.class_of(claim)}": {error}'
             self.warn(claim, PERSISTENTVOLUMECLAIMS, "ProvisioningFailed", text)
             if isinstance(error, DriverFailure) and error.exhausted:
-                await self._reschedule(claim)
+                # The node's disk is full, so the scheduler has to choose another.
+                await self.client.update(PERSISTENTVOLUMECLAIMS, pv.without_selected_node(claim))
             elif isinstance(error, DriverFailure) and not error.final:
                 raise TryAgain(text) from error
             return
         volume = p.new_volume(claim, storage_class, made.volume, self.settings)
-        try:
-            self.volumes.wrote(await self.client.create(PERSISTENTVOLUMES, volume))
-        except errors.StatusError as error:
-            if not errors.is_already_exists(error):
-                raise
+        if created := await ignore_already_exists(self.client.create(PERSISTENTVOLUMES, volume)):
+            self.volumes.wrote(created)
         self._in_progress.discard(request.name)
         text = f"Successfully provisioned volume {o.name(volume)}"
         self.event(claim, PERSISTENTVOLUMECLAIMS, "ProvisioningSucceeded", text)
-
-    async def _reschedule(self, claim: PersistentVolumeClaim) -> None:
-        """Remove the node from the claim: its disk is full, so that the scheduler has to choose another."""
-        notes = {name: v for name, v in o.annotations_of(claim).items() if name != m.SELECTED_NODE}
-        body = {**claim, "metadata": {**o.meta(claim), "annotations": notes}}
-        await self.client.update(PERSISTENTVOLUMECLAIMS, body)
 
     async def _abandon(self, key: str) -> None:
         """Clean up after a deleted claim.
@@ -130,12 +122,10 @@ class ProvisionerController(Controller):
                 self.warn(live, PERSISTENTVOLUMES, "VolumeFailedDelete", str(error))
                 raise TryAgain(str(error)) from error
             if not o.is_terminating(live):
-                options = {"preconditions": {"uid": o.uid(live)}}
-                await ignore_not_found(self.client.delete(PERSISTENTVOLUMES, o.name(live), options=options))
+                await ignore_not_found(self.client.delete_object(PERSISTENTVOLUMES, live))
                 live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES, o.name(live)))
         elif not shared.may_go(live):
             return
         if live is not None and FINALIZER in o.finalizers(live):
-            left = [name for name in o.finalizers(live) if name != FINALIZER]
-            body = {**live, "metadata": {**o.meta(live), "finalizers": left}}
+            body = o.without_finalizer(live, FINALIZER)
             await ignore_not_found(self.client.update(PERSISTENTVOLUMES, body))

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Any, ClassVar
 
 from apimachinery import objects as o
+from apimachinery import persistentvolumes as pv
 from apimachinery.api import PersistentVolume, PersistentVolumeClaim
 from apimachinery.objects import Object
 from componentbase.csi.client import DriverFailure, invoke
@@ -19,7 +20,6 @@ from controllers.localpath import plan as shared
 from controllers.localpath.plan import Settings
 from controllers.mutationcache import MutationCache
 from controllers.runtime import Context, Controller, TryAgain
-from controllers.volumes import model as m
 from controllers.volumes.expander import wants_more
 from kubeclient.resources import PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
 
@@ -40,7 +40,7 @@ class ResizerController(Controller):
         if claim is None or not wants_more(claim) or not p.unfinished(claim):
             return None
         volume = self.volumes.store.get(str(o.spec(claim).get("volumeName")))
-        if volume is None or not m.refers_to(volume, claim) or not shared.is_ours(volume, self.settings):
+        if volume is None or not pv.refers_to(volume, claim) or not shared.is_ours(volume, self.settings):
             return None
         if self._can_reach(volume):
             await self._expand(claim, volume)
@@ -56,7 +56,7 @@ class ResizerController(Controller):
         claim = await self._write(claim, p.resizing(claim, now))
         request = pb.ControllerExpandVolumeRequest(
             volume_id=o.spec(volume)["csi"]["volumeHandle"],
-            capacity_range=pb.CapacityRange(required_bytes=m.requested(claim).value()),
+            capacity_range=pb.CapacityRange(required_bytes=pv.requested(claim).value()),
         )
         try:
             response = await invoke(self.driver, "ControllerExpandVolume", request, TIMEOUT)
@@ -82,5 +82,4 @@ class ResizerController(Controller):
             self.event(claim, PERSISTENTVOLUMECLAIMS, "VolumeResizeSuccessful", "Resize volume succeeded")
 
     async def _write(self, claim: PersistentVolumeClaim, status: Object) -> PersistentVolumeClaim:
-        new = o.with_status(claim, status)
-        return self.claims.wrote(await self.client.update(PERSISTENTVOLUMECLAIMS, new, subresource="status"))
+        return self.claims.wrote(await self.client.update_status(PERSISTENTVOLUMECLAIMS, claim, status))

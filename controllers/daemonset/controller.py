@@ -6,13 +6,11 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from apimachinery import objects as o
-from apimachinery import selectors
 from apimachinery.api import ControllerRevision, DaemonSet, Node, Pod
-from apimachinery.objects import AnyObject
 from componentbase.backoff import Backoff
 from componentbase.log import V2, kobj
 from controllers import history, pods
-from controllers.claims import Claimer
+from controllers.claims import Claimer, enqueue_adopters, selector_of
 from controllers.daemonset import plan as dp
 from controllers.podcontrol import PodControl, enqueue_owner, enqueue_when_available, run_for_all
 from controllers.runtime import (
@@ -20,9 +18,6 @@ from controllers.runtime import (
     Context,
     Controller,
     TryAgain,
-    claimable,
-    ignore_not_found,
-    in_namespace,
 )
 from kubeclient.resources import CONTROLLERREVISIONS, DAEMONSETS, NODES, PODS
 
@@ -38,7 +33,7 @@ class DaemonSetController(Controller):
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=ctx.options.concurrent_daemonset_syncs)
         self.sets = self.watch(DAEMONSETS, self.enqueue)
-        wake = enqueue_owner(self, DAEMONSETS.kind, self._enqueue_adopters)
+        wake = enqueue_owner(self, DAEMONSETS.kind, enqueue_adopters(self, self.sets))
         self.pods = self.watch(PODS, wake)
         self.nodes = self.ctx.informers.informer(NODES)
         self.nodes.add_handler(self._all, self._on_node_update, self._all)
@@ -46,7 +41,8 @@ class DaemonSetController(Controller):
         self.written = self.written_to(PODS)
         self.wrote_revisions = self.written_to(CONTROLLERREVISIONS)
         self.control = PodControl(self, DAEMONSETS, self.written)
-        self.claimer = Claimer(self.client, DAEMONSETS, PODS)
+        self.claimer = Claimer(self.client, DAEMONSETS, self.pods)
+        self.revision_claimer = Claimer(self.client, DAEMONSETS, self.revisions)
         self._failed: dict[tuple[str, str], tuple[Backoff, float]] = {}
 
     async def sync(self, key: str) -> float | None:
@@ -58,16 +54,14 @@ class DaemonSetController(Controller):
             return None
         if not (self.written.settled(key) and self.wrote_revisions.settled(key)):
             return SETTLE_RETRY
-        selector = selectors.label_selector_from(o.spec(ds).get("selector"))
+        selector = selector_of(ds)
         if selector.is_empty:
             text = "This daemon set is selecting all pods. A non-empty selector is required."
             self.warn(ds, DAEMONSETS, "SelectingAll", text)
             return None
         if o.is_terminating(ds):
             return None
-        mine = await self.claimer.claim(
-            ds, lambda pod: selector.matches(o.labels(pod)), claimable(self.pods, ds)
-        )
+        mine = await self.claimer.claim(ds, selector)
         current, past = await self._revision(ds, mine)
         wait = await self._place(ds, mine, history.hash_of(current))
         await history.drop_surplus(self.client, ds, past, self.wrote_revisions)
@@ -76,7 +70,7 @@ class DaemonSetController(Controller):
     async def _revision(
         self, ds: DaemonSet, mine: Sequence[Pod]
     ) -> tuple[ControllerRevision, history.History]:
-        owned = await history.claim(self.client, self.revisions, ds, DAEMONSETS)
+        owned = await self.revision_claimer.claim(ds, selector_of(ds))
         hashes = {o.labels(pod).get(history.HASH_LABEL) for pod in mine}
         in_use = {o.name(each) for each in owned if history.hash_of(each) in hashes}
         past = history.compute_history(ds, DAEMONSETS, owned, in_use)
@@ -84,7 +78,7 @@ class DaemonSetController(Controller):
             return await history.ensure_current(self.client, ds, DAEMONSETS, past), past
         except history.NameCollision as collision:
             count = int(o.status(ds).get("collisionCount") or 0) + 1
-            await self._write_status(ds, {**o.status(ds), "collisionCount": count})
+            await self.write_status(DAEMONSETS, ds, {**o.status(ds), "collisionCount": count})
             raise TryAgain(str(collision)) from collision
 
     async def _place(self, ds: DaemonSet, mine: Sequence[Pod], current: str) -> float | None:
@@ -102,7 +96,7 @@ class DaemonSetController(Controller):
             await self._execute(ds, plan, current)
         except Exception as failure:  # raised again once the status is written
             error = failure
-        await self._write_status(ds, dp.compute_status(ds, nodes, placed, current, now))
+        await self.write_status(DAEMONSETS, ds, dp.compute_status(ds, nodes, placed, current, now))
         if error is not None:
             raise error
         return wait
@@ -142,12 +136,6 @@ class DaemonSetController(Controller):
         kept = tuple(pod for pod in plan.delete if o.uid(pod) not in held)
         return dp.Plan(plan.create, kept), min(waiting, default=None)
 
-    async def _write_status(self, ds: DaemonSet, new: AnyObject) -> None:
-        if new != o.status(ds):
-            await ignore_not_found(
-                self.client.update(DAEMONSETS, o.with_status(ds, new), subresource="status")
-            )
-
     # -- waking up -------------------------------------------------------------------------------------------
 
     def _all(self, _node: Node) -> None:
@@ -158,10 +146,3 @@ class DaemonSetController(Controller):
         """Ignore heartbeats: only changed labels and taints matter."""
         if o.labels(old) != o.labels(new) or o.spec(old).get("taints") != o.spec(new).get("taints"):
             self._all(new)
-
-    def _enqueue_adopters(self, orphan: AnyObject) -> None:
-        if o.is_terminating(orphan):
-            return
-        for ds in in_namespace(self.sets, o.namespace(orphan)):
-            if selectors.label_selector_from(o.spec(ds).get("selector")).matches(o.labels(orphan)):
-                self.enqueue(ds)

@@ -19,15 +19,14 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from apimachinery import objects, selectors
-from apimachinery.api import Deployment, Pod, ReplicaSet
+from apimachinery.api import Pod
 from apimachinery.objects import AnyObject, ObjectT
 from componentbase.log import V2
-from controllers.claims import Claimer
+from controllers.claims import Claimer, enqueue_adopters, selector_of
 from controllers.deployment import rollout
 from controllers.deployment.sync import DeploymentSync
 from controllers.podcontrol import enqueue_owner, owner_key
-from controllers.runtime import SETTLE_RETRY, Context, Controller, claimable, in_namespace
+from controllers.runtime import SETTLE_RETRY, Context, Controller
 from kubeclient.informer import Informer
 from kubeclient.resources import DEPLOYMENTS, PODS, REPLICASETS
 
@@ -43,11 +42,11 @@ class DeploymentController(Controller):
         super().__init__(ctx, workers=ctx.options.concurrent_deployment_syncs)
         self.deployments = self.watch(DEPLOYMENTS, self.enqueue)
         # This drives a rollout: pods become available, their set's status changes, and the next step follows.
-        on_replica_set = enqueue_owner(self, DEPLOYMENTS.kind, self._enqueue_adopters)
+        on_replica_set = enqueue_owner(self, DEPLOYMENTS.kind, enqueue_adopters(self, self.deployments))
         self.replica_sets = self.watch(REPLICASETS, on_replica_set)
         self.pods = self.watch(PODS, self._enqueue_if_recreating)
         self.written = self.written_to(REPLICASETS)
-        self.claimer = Claimer(self.client, DEPLOYMENTS, REPLICASETS)
+        self.claimer = Claimer(self.client, DEPLOYMENTS, self.replica_sets)
 
     async def sync(self, key: str) -> float | None:
         """Claim a Deployment's ReplicaSets and take the next step towards its spec (`syncDeployment`)."""
@@ -60,17 +59,13 @@ class DeploymentController(Controller):
         if not self.written.settled(key):
             return SETTLE_RETRY
 
-        selector = _selector_of(deployment)
+        selector = selector_of(deployment)
         if selector.is_empty:
             # It would adopt every orphan in the namespace, and scale it to zero.
             message = "This deployment is selecting all pods. A non-empty selector is required."
             self.warn(deployment, DEPLOYMENTS, "SelectingAll", message)
             return None
-        owned = await self.claimer.claim(
-            deployment,
-            lambda replica_set: selector.matches(objects.labels(replica_set)),
-            claimable(self.replica_sets, deployment),
-        )
+        owned = await self.claimer.claim(deployment, selector)
         sync = DeploymentSync(
             deployment,
             owned,
@@ -80,14 +75,6 @@ class DeploymentController(Controller):
             pods=self.pods,
         )
         return await sync.take_step()
-
-    def _enqueue_adopters(self, orphan: ReplicaSet) -> None:
-        """Enqueue every Deployment that selects this ReplicaSet. The first to sync adopts it."""
-        if objects.is_terminating(orphan):
-            return
-        for deployment in in_namespace(self.deployments, objects.namespace(orphan)):
-            if _selector_of(deployment).matches(objects.labels(orphan)):
-                self.enqueue(deployment)
 
     def _enqueue_if_recreating(self, pod: Pod) -> None:
         """Enqueue the pod's Deployment if its strategy is Recreate.
@@ -100,10 +87,6 @@ class DeploymentController(Controller):
         deployment = _find_cached_owner(replica_set, self.deployments)
         if deployment is not None and not rollout.is_rolling(deployment):
             self.enqueue(deployment)
-
-
-def _selector_of(deployment: Deployment) -> selectors.LabelSelector:
-    return selectors.label_selector_from(objects.spec(deployment).get("selector"))
 
 
 def _find_cached_owner(dependent: AnyObject, owners: Informer[ObjectT]) -> ObjectT | None:

@@ -19,7 +19,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from apimachinery import errors, objects
-from apimachinery.api import DeleteOptions, Deployment, DeploymentCondition, Pod, ReplicaSet
+from apimachinery.api import Deployment, DeploymentCondition, Pod, ReplicaSet
 from componentbase.log import V2, kobj
 from controllers.deployment import proportional, revisions, rollout, status
 from controllers.podcontrol import namespace_terminating
@@ -174,8 +174,7 @@ class DeploymentSync:
         min_ready_seconds = self.deployment["spec"].get("minReadySeconds") or 0
         same_min_ready = min_ready_seconds == (new_set["spec"].get("minReadySeconds") or 0)
         if annotations != objects.annotations_of(new_set) or not same_min_ready:
-            changed = new_set.copy()
-            changed["metadata"] = {**new_set["metadata"], "annotations": annotations}
+            changed = objects.with_metadata(new_set, annotations=annotations)
             changed["spec"] = {**new_set["spec"], "minReadySeconds": min_ready_seconds}
             new_set = await self._update_set(changed)
         if objects.condition(self.deployment, status.PROGRESSING) is None:
@@ -232,8 +231,7 @@ class DeploymentSync:
             return existing
         new_status = objects.status(self.deployment).copy()
         new_status["collisionCount"] = (new_status.get("collisionCount") or 0) + 1
-        updated = objects.with_status(self.deployment, new_status)
-        await self._client.update(DEPLOYMENTS, updated, subresource="status")
+        await self._client.update_status(DEPLOYMENTS, self.deployment, new_status)
         raise HashCollision(f"found a hash collision for the replica set {objects.name(wanted)}")
 
     async def _report_failed_create(self, name: str, error: errors.StatusError) -> None:
@@ -257,8 +255,7 @@ class DeploymentSync:
         if revisions.revision(self.deployment) == revision:
             return
         annotations = {**objects.annotations_of(self.deployment), revisions.REVISION: str(revision)}
-        changed = self.deployment.copy()
-        changed["metadata"] = {**changed["metadata"], "annotations": annotations}
+        changed = objects.with_metadata(self.deployment, annotations=annotations)
         # An ordinary update of annotations would raise the Deployment's generation.
         stored = await self._client.update(DEPLOYMENTS, changed, subresource="status")
         # The last write of this sync needs the new resourceVersion.
@@ -275,8 +272,7 @@ class DeploymentSync:
             annotations = revisions.size_annotations(replica_set, desired=desired, maximum=maximum)
             if scaling.size == scaling.before and annotations == objects.annotations_of(replica_set):
                 continue
-            changed = replica_set.copy()
-            changed["metadata"] = {**replica_set["metadata"], "annotations": annotations}
+            changed = objects.with_metadata(replica_set, annotations=annotations)
             changed["spec"] = {**replica_set["spec"], "replicas": scaling.size}
             await self._update_set(changed)
             self._report_scaling(scaling)
@@ -305,12 +301,7 @@ class DeploymentSync:
         """
         for old_set in revisions.obsolete(self.deployment, self.old_sets):
             self._log_decision("Trying to cleanup replica set for deployment", replicaSet=kobj(old_set))
-            options: DeleteOptions = {
-                "preconditions": {"uid": objects.uid(old_set)},
-                "propagationPolicy": "Background",
-            }
-            name = objects.name(old_set)
-            request = self._client.delete(REPLICASETS, name, objects.namespace(old_set), options=options)
+            request = self._client.delete_object(REPLICASETS, old_set, propagationPolicy="Background")
             if await ignore_not_found(request) is not None:
                 self._written.deleted(self._key, old_set)
 
@@ -356,8 +347,7 @@ class DeploymentSync:
         # Our own copy has conditions that are not stored yet. So only the cache can say what is new.
         cached = self._deployments.store.get(self._key)
         if cached is None or new_status != objects.status(cached):
-            updated = objects.with_status(self.deployment, new_status)
-            await ignore_not_found(self._client.update(DEPLOYMENTS, updated, subresource="status"))
+            await ignore_not_found(self._client.update_status(DEPLOYMENTS, self.deployment, new_status))
         if not rolling_out:
             return None
         return status.deadline_in(self.deployment, new_status, now)

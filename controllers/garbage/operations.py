@@ -48,7 +48,7 @@ async def read(client: RestClient, wanted: Coordinates) -> Item | None:
 
 
 async def delete(client: RestClient, item: Item, propagation_policy: str) -> None:
-    options = {"preconditions": _preconditions(item), "propagationPolicy": propagation_policy}
+    options = {"preconditions": objects.preconditions(item.obj), "propagationPolicy": propagation_policy}
     namespace = objects.namespace(item.obj) or None
     await ignore_not_found(client.delete(item.resource, objects.name(item.obj), namespace, options=options))
 
@@ -74,11 +74,7 @@ async def remove_finalizer(client: RestClient, item: Item, finalizer: str) -> No
 
 async def _replace_list(client: RestClient, item: Item, field: str, entries: Sequence[object]) -> Item:
     # Custom resources know no strategic patch. A merge patch replaces a whole list, and null removes it.
-    patch = {"metadata": {**_preconditions(item), field: entries or None}}
+    patch = {"metadata": {**objects.preconditions(item.obj), field: entries or None}}
     namespace = objects.namespace(item.obj) or None
     patched = await ignore_not_found(client.patch(item.resource, objects.name(item.obj), patch, namespace))
     return Item(item.resource, patched or item.obj)
-
-
-def _preconditions(item: Item) -> dict[str, str]:
-    return {"uid": objects.uid(item.obj), "resourceVersion": objects.meta(item.obj)["resourceVersion"]}

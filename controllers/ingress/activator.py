@@ -8,10 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
-import contextlib
-from collections.abc import Iterator
 
-from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import AnyObject, Object
 from componentbase import tasks
@@ -22,7 +19,7 @@ from controllers.ingress.informers import Informers, NoticeRecorder
 from controllers.ingress.loadbalancers import LABELS, NAME, NAMESPACE
 from controllers.ingress.model import CONTROLLER
 from kubeclient import resources as r
-from kubeclient.manager.loops import Recorder, ignore_not_found
+from kubeclient.manager.loops import Recorder, ignore_already_exists, ignore_not_found
 from kubeclient.rest import APPLY, RestClient
 
 AGENT = "ingress-starter"
@@ -98,8 +95,7 @@ class Activator:
             )
         if self._certified != o.uid(found):
             secret = await asyncio.to_thread(_fallback_secret, found)
-            with _unless_it_exists():
-                await self._client.create(r.SECRETS, secret, NAMESPACE)
+            await ignore_already_exists(self._client.create(r.SECRETS, secret, NAMESPACE))
             self._certified = o.uid(found)
 
     async def _stop_later(self, deployment: AnyObject) -> None:
@@ -108,8 +104,8 @@ class Activator:
             self._unused_since = now
             self._clock.call_later(LINGER + 1, self._changed.set)
         elif now - self._unused_since >= LINGER:
-            options = {"preconditions": {"uid": o.uid(deployment)}, "propagationPolicy": "Background"}
-            await ignore_not_found(self._client.delete(r.DEPLOYMENTS, NAME, NAMESPACE, options=options))
+            request = self._client.delete_object(r.DEPLOYMENTS, deployment, propagationPolicy="Background")
+            await ignore_not_found(request)
 
     async def _sync_gateway_classes(self, cache: Cache) -> bool:
         """Make our GatewayClass, and accept all classes that name us. False if ours is not there yet."""
@@ -121,9 +117,7 @@ class Activator:
                 gateways.class_status(each), o.status(each), o.format_time(self._clock.now())
             )
             if status["conditions"] != o.status(each).get("conditions"):
-                await ignore_not_found(
-                    self._client.update(gvr, o.with_status(each, status), subresource="status")
-                )
+                await ignore_not_found(self._client.update_status(gvr, each, status))
         if cache.get("GatewayClass", classes.NAME) is not None:
             return True
         reference = o.owner_reference(owner, r.INGRESSCLASSES.api_version, r.INGRESSCLASSES.kind)
@@ -133,8 +127,7 @@ class Activator:
             "metadata": {"name": classes.NAME, "ownerReferences": [reference]},  # it goes with the add-on
             "spec": {"controllerName": CONTROLLER},
         }
-        with _unless_it_exists():
-            await self._client.create(gvr, made)
+        await ignore_already_exists(self._client.create(gvr, made))
         return False
 
 
@@ -155,12 +148,3 @@ def _fallback_secret(deployment: AnyObject) -> Object:
         "type": "kubernetes.io/tls",
         "data": dict(zip(("tls.crt", "tls.key"), pair, strict=True)),
     }
-
-
-@contextlib.contextmanager
-def _unless_it_exists() -> Iterator[None]:
-    try:
-        yield
-    except errors.StatusError as error:
-        if not errors.is_already_exists(error):
-            raise

@@ -153,12 +153,11 @@ class IngressController:
             return
         status = conditions.merged(obj, wanted, o.format_time(self._clock.now()))
         if status != o.status(obj):
-            await self._client.update(gvr, o.with_status(obj, status), subresource="status")
+            await self._client.update_status(gvr, obj, status)
 
     async def _delete(self, service: Object) -> None:
         if not o.is_terminating(service):
-            options = {"preconditions": {"uid": o.uid(service)}}
-            await self._client.delete(r.SERVICES, o.name(service), NAMESPACE, options=options)
+            await self._client.delete_object(r.SERVICES, service)
 
 
 def _inputs(obj: Object) -> tuple[object, ...]:

@@ -23,10 +23,10 @@ import math
 from collections.abc import Sequence
 from typing import ClassVar
 
-from apimachinery import errors, objects, selectors
+from apimachinery import errors, objects
 from apimachinery.api import Job, JobStatus, Pod
 from componentbase.log import V2, kobj
-from controllers.claims import Claimer
+from controllers.claims import Claimer, enqueue_adopters, selector_of
 from controllers.job import backoff, metrics, tracking
 from controllers.job.outcome import compute_outcome, is_finished, seconds_to_deadline
 from controllers.job.plan import Plan, compute_plan
@@ -37,10 +37,8 @@ from controllers.runtime import (
     SETTLE_RETRY,
     Context,
     Controller,
-    claimable,
     controlled,
     ignore_not_found,
-    in_namespace,
 )
 from kubeclient.resources import JOBS, PODS
 from kubeclient.rest import ConnectionFailed
@@ -70,13 +68,14 @@ class JobController(Controller):
         self.jobs = ctx.informers.informer(JOBS)
         self.pods = ctx.informers.informer(PODS)
         self._failures: dict[str, backoff.Failures] = {}  # by the UID of the job
-        self._enqueue_jobs_of_pod = enqueue_owner(self, JOBS.kind, self._enqueue_adopters)
+        # A job with a manual selector may adopt a pod.
+        self._enqueue_jobs_of_pod = enqueue_owner(self, JOBS.kind, enqueue_adopters(self, self.jobs))
         self.watch(JOBS, self._on_job)
         self.watch(PODS, self._on_pod)
         self.wrote_jobs = self.written_to(JOBS)
         self.wrote_pods = self.written_to(PODS)
         self.pod_control = PodControl(self, JOBS, self.wrote_pods)
-        self.claimer = Claimer(self.client, JOBS, PODS, tracking.FINALIZER)
+        self.claimer = Claimer(self.client, JOBS, self.pods, tracking.FINALIZER)
 
     async def sync(self, key: str) -> float | None:
         if key.startswith(ORPHAN):
@@ -95,10 +94,7 @@ class JobController(Controller):
     async def _claim_and_sync(self, key: str, job: Job, record: metrics.SyncRecord) -> float | None:
         if not (self.wrote_jobs.settled(key) and self.wrote_pods.settled(key)):
             return SETTLE_RETRY
-        selector = selectors.label_selector_from(objects.spec(job).get("selector"))
-        owned = await self.claimer.claim(
-            job, lambda pod: selector.matches(objects.labels(pod)), claimable(self.pods, job)
-        )
+        owned = await self.claimer.claim(job, selector_of(job))
         if self.jobs.store.get(key) is not job:  # it has changed meanwhile, and is in the queue again
             return None
         return await self._sync_job(job, owned, record)
@@ -171,8 +167,7 @@ class JobController(Controller):
         # Our status always has these fields. To add them with empty values is not worth a write.
         if new == {"uncountedTerminatedPods": {}, "ready": 0, "terminating": 0, **old}:
             return
-        updated = objects.with_status(job, new)
-        written = await ignore_not_found(self.client.update(JOBS, updated, subresource="status"))
+        written = await ignore_not_found(self.client.update_status(JOBS, job, new))
         if written is None:
             return
         self.wrote_jobs.wrote(objects.key(job), written)
@@ -214,20 +209,10 @@ class JobController(Controller):
         So a finalizer added in the meantime is not lost.
         """
         kept = [name for name in objects.finalizers(pod) if name != tracking.FINALIZER]
-        body = {
-            "metadata": {
-                "uid": objects.uid(pod),
-                "resourceVersion": objects.meta(pod)["resourceVersion"],
-                "finalizers": kept or None,
-            }
-        }
-        try:
-            written = await self.client.patch(PODS, objects.name(pod), body, objects.namespace(pod))
-        except errors.StatusError as error:
-            if errors.is_not_found(error):
-                return
-            raise
-        self.wrote_pods.wrote(key, written)
+        body = {"metadata": {**objects.preconditions(pod), "finalizers": kept or None}}
+        request = self.client.patch(PODS, objects.name(pod), body, objects.namespace(pod))
+        if written := await ignore_not_found(request):
+            self.wrote_pods.wrote(key, written)
 
     async def _release_orphan(self, key: str) -> None:
         pod = self.pods.store.get(key.removeprefix(ORPHAN))
@@ -269,11 +254,3 @@ class JobController(Controller):
         self._enqueue_jobs_of_pod(pod)
         if self._is_orphan(pod):
             self.queue.add(ORPHAN + objects.key(pod))
-
-    def _enqueue_adopters(self, pod: Pod) -> None:
-        """A job with a manual selector may adopt the pod."""
-        if objects.is_terminating(pod):
-            return
-        for job in in_namespace(self.jobs, objects.namespace(pod)):
-            if selectors.label_selector_from(objects.spec(job).get("selector")).matches(objects.labels(pod)):
-                self.enqueue(job)

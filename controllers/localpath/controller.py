@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from apimachinery import errors
 from apimachinery import objects as o
+from apimachinery import persistentvolumes as pv
 from apimachinery.api import Node, PersistentVolume, PersistentVolumeClaim, Pod, StorageClass
 from apimachinery.objects import Object
 from controllers.localpath import plan as p
 from controllers.localpath.plan import Settings, Step
 from controllers.mutationcache import MutationCache
 from controllers.runtime import SETTLE_RETRY, Context, Controller, TryAgain, ignore_not_found
-from controllers.volumes import model as m
+from kubeclient.manager.loops import ignore_already_exists
 from kubeclient.manager.written import Written
 from kubeclient.resources import NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, STORAGECLASSES
 
@@ -49,7 +49,7 @@ class LocalPathController(Controller):
         try:
             await self._take(step, key, view)
         except p.Unprovisionable as error:
-            text = f'failed to provision volume with StorageClass "{m.class_of(view.claim or {})}": {error}'
+            text = f'failed to provision volume with StorageClass "{pv.class_of(view.claim or {})}": {error}'
             self.warn(view.claim or {}, PERSISTENTVOLUMECLAIMS, "ProvisioningFailed", text)
         return None
 
@@ -57,7 +57,7 @@ class LocalPathController(Controller):
         claim = next(iter(self.claims.store.by_index("volume", key)), None)
         volume = self.volumes.get(key)
         helpers = {o.labels(h).get(p.TASK_LABEL, ""): h for h in self.helpers.store.by_index("volume", key)}
-        storage_class = self.classes.store.get(m.class_of(claim)) if claim is not None else None
+        storage_class = self.classes.store.get(pv.class_of(claim)) if claim is not None else None
         return p.View(claim, storage_class, volume, helpers, self._node(volume, helpers) is not None)
 
     def _node(self, volume: PersistentVolume | None, helpers: dict[str, Pod]) -> Node | None:
@@ -99,9 +99,7 @@ class LocalPathController(Controller):
         If the node has been deleted, it is removed from the claim, so that the scheduler chooses another.
         """
         if self.nodes.store.get(node) is None:
-            notes = {name: v for name, v in o.annotations_of(claim).items() if name != m.SELECTED_NODE}
-            body = {**claim, "metadata": {**o.meta(claim), "annotations": notes}}
-            await self.client.update(PERSISTENTVOLUMECLAIMS, body)
+            await self.client.update(PERSISTENTVOLUMECLAIMS, pv.without_selected_node(claim))
             raise p.Unprovisionable(f'node "{node}" not found')
         text = f'External provisioner is provisioning volume for claim "{o.key(claim)}"'
         self.event(claim, PERSISTENTVOLUMECLAIMS, "Provisioning", text)
@@ -109,12 +107,9 @@ class LocalPathController(Controller):
 
     async def _start(self, task: str, key: str, node: str, *, shared: bool) -> None:
         body = p.helper(task, key, node, self.settings, shared=shared)
-        try:
-            made = await self.client.create(PODS, body, self.settings.namespace)
-        except errors.StatusError as error:
-            if not errors.is_already_exists(error):
-                raise
-            raise TryAgain(f"{key}: its helper pod exists and is not shown yet") from error
+        made = await ignore_already_exists(self.client.create(PODS, body, self.settings.namespace))
+        if made is None:
+            raise TryAgain(f"{key}: its helper pod exists and is not shown yet")
         self.written[PODS].wrote(key, made)
 
     def _build_volume(self, claim: PersistentVolumeClaim, storage_class: StorageClass | None) -> Object:
@@ -125,12 +120,9 @@ class LocalPathController(Controller):
     async def _create_volume(self, key: str, view: p.View) -> None:
         assert view.claim is not None
         volume = self._build_volume(view.claim, view.storage_class)
-        try:
-            made = await self.client.create(PERSISTENTVOLUMES, volume)
-        except errors.StatusError as error:
-            if not errors.is_already_exists(error):
-                raise
-            raise TryAgain(f"{key}: the volume exists and is not shown yet") from error
+        made = await ignore_already_exists(self.client.create(PERSISTENTVOLUMES, volume))
+        if made is None:
+            raise TryAgain(f"{key}: the volume exists and is not shown yet")
         self.written[PERSISTENTVOLUMES].wrote(key, made)
         text = f"Successfully provisioned volume {key}"
         self.event(view.claim, PERSISTENTVOLUMECLAIMS, "ProvisioningSucceeded", text)
@@ -142,23 +134,19 @@ class LocalPathController(Controller):
 
     async def _drop_volume(self, key: str, volume: PersistentVolume) -> None:
         if not o.is_terminating(volume):
-            options = {"preconditions": {"uid": o.uid(volume)}}
-            await ignore_not_found(self.client.delete(PERSISTENTVOLUMES, key, options=options))
+            await ignore_not_found(self.client.delete_object(PERSISTENTVOLUMES, volume))
             self.written[PERSISTENTVOLUMES].deleted(key, volume)
         live = await ignore_not_found(self.client.get(PERSISTENTVOLUMES, key))
         if live is None or p.FINALIZER not in o.finalizers(live):
             return
-        left = [name for name in o.finalizers(live) if name != p.FINALIZER]
-        body = {**live, "metadata": {**o.meta(live), "finalizers": left}}
+        body = o.without_finalizer(live, p.FINALIZER)
         updated = await ignore_not_found(self.client.update(PERSISTENTVOLUMES, body))
         if updated is not None:
             self.volumes.wrote(updated)
 
     async def _clean(self, key: str, view: p.View) -> None:
         for pod in view.helpers.values():
-            options = {"preconditions": {"uid": o.uid(pod)}, "gracePeriodSeconds": 0}
-            call = self.client.delete(PODS, o.name(pod), o.namespace(pod), options=options)
-            await ignore_not_found(call)
+            await ignore_not_found(self.client.delete_object(PODS, pod, gracePeriodSeconds=0))
             self.written[PODS].deleted(key, pod)
 
     async def _grow(
@@ -168,11 +156,11 @@ class LocalPathController(Controller):
         size = p.grown(claim, volume, storage_class)
         if not size:
             return
-        if m.capacity(volume) < m.size(size):
+        if pv.capacity(volume) < pv.size(size):
             body = {**volume, "spec": {**o.spec(volume), "capacity": {"storage": size}}}
             self.volumes.wrote(await self.client.update(PERSISTENTVOLUMES, body))
         status = {**o.status(claim), "capacity": {"storage": size}}
-        await self.client.update(PERSISTENTVOLUMECLAIMS, o.with_status(claim, status), subresource="status")
+        await self.client.update_status(PERSISTENTVOLUMECLAIMS, claim, status)
         text = "Resize volume succeeded"
         self.event(claim, PERSISTENTVOLUMECLAIMS, "VolumeResizeSuccessful", text)
 

@@ -14,9 +14,9 @@ from enum import Enum
 from typing import NamedTuple
 
 from apimachinery import objects as o
+from apimachinery import persistentvolumes as pv
 from apimachinery.api import Node, PersistentVolume, PersistentVolumeClaim, Pod, StorageClass
 from apimachinery.objects import AnyObject, Object
-from controllers.volumes import model as m
 from kubeclient.resources import PERSISTENTVOLUMES
 
 HOSTNAME = "kubernetes.io/hostname"
@@ -83,7 +83,7 @@ class View:
 
 
 def needs_sharing(claim: PersistentVolumeClaim) -> bool:
-    return not _SHARED_MODES.isdisjoint(m.access_modes(claim))
+    return not _SHARED_MODES.isdisjoint(pv.access_modes(claim))
 
 
 def is_shared(volume: AnyObject) -> bool:
@@ -96,12 +96,12 @@ def volume_name(claim: PersistentVolumeClaim) -> str:
 
 def wants_volume(claim: PersistentVolumeClaim, settings: Settings) -> bool:
     """True if the binder has requested a volume from this provisioner and the claim still needs one."""
-    called = o.annotations_of(claim).get(m.STORAGE_PROVISIONER) == settings.provisioner
+    called = o.annotations_of(claim).get(pv.STORAGE_PROVISIONER) == settings.provisioner
     return called and not o.spec(claim).get("volumeName") and not o.is_terminating(claim)
 
 
 def is_ours(volume: AnyObject, settings: Settings) -> bool:
-    return o.annotations_of(volume).get(m.PROVISIONED_BY) == settings.provisioner
+    return o.annotations_of(volume).get(pv.PROVISIONED_BY) == settings.provisioner
 
 
 def must_go(volume: PersistentVolume) -> bool:
@@ -170,14 +170,14 @@ def _by_phase(pod: Pod | None, absent: Step, succeeded: Step) -> Step:
 def check(claim: PersistentVolumeClaim, storage_class: StorageClass | None, settings: Settings) -> str:
     """Check that a volume can be made for the claim, and return its node. Raises Unprovisionable."""
     if storage_class is None:
-        raise Unprovisionable(f'storageclass.storage.k8s.io "{m.class_of(claim)}" not found')
-    node = o.annotations_of(claim).get(m.SELECTED_NODE, "")
+        raise Unprovisionable(f'storageclass.storage.k8s.io "{pv.class_of(claim)}" not found')
+    node = o.annotations_of(claim).get(pv.SELECTED_NODE, "")
     if not node:
         raise Unprovisionable("no node was selected: volumeBindingMode must be WaitForFirstConsumer")
-    if m.mode_of(claim) != "Filesystem":
-        raise Unprovisionable(f"volumeMode {m.mode_of(claim)} is not supported")
+    if pv.mode_of(claim) != "Filesystem":
+        raise Unprovisionable(f"volumeMode {pv.mode_of(claim)} is not supported")
     if needs_sharing(claim) and not settings.has_shared_directory:
-        mode = max(_SHARED_MODES & m.access_modes(claim))
+        mode = max(_SHARED_MODES & pv.access_modes(claim))
         raise Unprovisionable(f"access mode {mode} is not supported: these nodes have no shared directory")
     if o.spec(claim).get("selector"):
         raise Unprovisionable("claim.spec.selector is not supported")
@@ -205,7 +205,7 @@ def new_volume(
         "kind": PERSISTENTVOLUMES.kind,
         "metadata": {
             "name": volume_name(claim),
-            "annotations": {m.PROVISIONED_BY: settings.provisioner},
+            "annotations": {pv.PROVISIONED_BY: settings.provisioner},
             "finalizers": [FINALIZER],
         },
         "spec": {
@@ -214,7 +214,7 @@ def new_volume(
             "volumeMode": "Filesystem",
             "persistentVolumeReclaimPolicy": storage_class.get("reclaimPolicy") or "Delete",
             "storageClassName": o.name(storage_class),
-            "claimRef": m.reference_to(claim),
+            "claimRef": pv.reference_to(claim),
             "local": {"path": path_of(volume_name(claim), settings, shared=shared)},
             "nodeAffinity": _requiring({"operator": "Exists"}) if shared else affinity(hostname),
         },
@@ -289,9 +289,9 @@ def grown(claim: PersistentVolumeClaim, volume: PersistentVolume, storage_class:
     Directories have no size limit, so the requested size is always granted.
     """
     allowed = (storage_class or {}).get("allowVolumeExpansion")
-    if not allowed or o.status(claim).get("phase") != "Bound" or not m.refers_to(volume, claim):
+    if not allowed or o.status(claim).get("phase") != "Bound" or not pv.refers_to(volume, claim):
         return ""
     have = (o.status(claim).get("capacity") or {}).get("storage", "0")
     requested = str(o.spec(claim)["resources"]["requests"]["storage"])
-    enough = m.requested(claim) <= m.capacity(volume) and m.requested(claim) <= m.size(have)
+    enough = pv.requested(claim) <= pv.capacity(volume) and pv.requested(claim) <= pv.size(have)
     return "" if enough else requested

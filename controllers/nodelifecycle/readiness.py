@@ -14,7 +14,7 @@ from apimachinery import objects
 from apimachinery.api import Node, Pod, PodCondition
 from componentbase.log import V2
 from controllers import pods
-from controllers.runtime import Context, Controller, ignore_not_found, on_node
+from controllers.runtime import Context, Controller, on_node
 from kubeclient.resources import NODES, PODS
 
 WORKERS = 8
@@ -60,8 +60,7 @@ class PodReadinessController(Controller):
         if conditions is None:
             return None
         self.log.log(V2, "Updating ready status of pod to false", extra={"pod": key})
-        body = objects.with_status(pod, {**objects.status(pod), "conditions": conditions})
-        if await ignore_not_found(self.client.update(PODS, body, subresource="status")):
+        if await self.write_status(PODS, pod, {**objects.status(pod), "conditions": conditions}):
             self.warn(pod, PODS, "NodeNotReady", "Node is not ready")
         return None
 

@@ -24,7 +24,6 @@ from controllers.runtime import (
     Context,
     Controller,
     count_in_namespace,
-    ignore_not_found,
     in_namespace,
 )
 from kubeclient.informer import Handler, Informer
@@ -109,12 +108,8 @@ class ResourceQuotaController(Controller):
         if charged is not None and self.clock.monotonic() < charged + STORED:
             return STORED
         status = compute_status(quota, await self._used(quota))
-        if status != o.status(quota):
-            written = await ignore_not_found(
-                self.client.update(RESOURCEQUOTAS, o.with_status(quota, status), subresource="status")
-            )
-            if written is not None:
-                self.written.wrote(key, written)
+        if written := await self.write_status(RESOURCEQUOTAS, quota, status):
+            self.written.wrote(key, written)
         return self.ctx.options.resource_quota_sync_period
 
     async def _used(self, quota: ResourceQuota) -> qu.Usage:

@@ -7,7 +7,6 @@ from typing import ClassVar
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.api import Pod, PodResourceClaim, ResourceClaim, ResourceClaimTemplate
-from apimachinery.objects import Object
 from controllers import pods
 from controllers.resourceclaims import plan as rc
 from controllers.runtime import SETTLE_RETRY, Context, Controller, controlled, ignore_not_found, in_namespace
@@ -93,24 +92,20 @@ class ResourceClaimController(Controller):
             claim = self.claims.store.get(f"{o.namespace(pod)}/{name}")
             status = rc.compute_reservation(claim, pod) if claim is not None else None
             if claim is not None and status is not None:
-                await self._write_status(claim, status)
+                await self.client.update_status(RESOURCECLAIMS, claim, status)
 
     # -- claims ----------------------------------------------------------------------------------------------
 
     async def _sync_claim(self, key: str, claim: ResourceClaim) -> None:
         plan = rc.compute_claim(claim, await self._living(claim))
         if plan.status is not None:
-            claim = await self._write_status(claim, plan.status)
+            claim = await self.client.update_status(RESOURCECLAIMS, claim, plan.status)
             self.written.wrote(key, claim)
         if plan.remove_finalizer:
-            kept = [name for name in o.finalizers(claim) if name != rc.FINALIZER]
-            body = {**claim, "metadata": {**o.meta(claim), "finalizers": kept}}
+            body = o.without_finalizer(claim, rc.FINALIZER)
             await ignore_not_found(self.client.update(RESOURCECLAIMS, body))
         if plan.delete:
-            options = {"preconditions": {"uid": o.uid(claim)}}
-            await ignore_not_found(
-                self.client.delete(RESOURCECLAIMS, o.name(claim), o.namespace(claim), options=options)
-            )
+            await ignore_not_found(self.client.delete_object(RESOURCECLAIMS, claim))
 
     async def _living(self, claim: ResourceClaim) -> dict[str, Pod]:
         """The claim's pods by UID.
@@ -132,9 +127,6 @@ class ResourceClaimController(Controller):
             if pod is not None and o.uid(pod) == owner["uid"]:
                 found[owner["uid"]] = pod
         return found
-
-    async def _write_status(self, claim: ResourceClaim, status: Object) -> ResourceClaim:
-        return await self.client.update(RESOURCECLAIMS, o.with_status(claim, status), subresource="status")
 
     # -- waking up -------------------------------------------------------------------------------------------
 

@@ -7,7 +7,7 @@ from typing import ClassVar
 
 from apimachinery import objects as o
 from apimachinery.api import Service
-from controllers.runtime import Context, Controller, TryAgain, ignore_not_found
+from controllers.runtime import Context, Controller, TryAgain
 from kubeclient.informer import Informer
 from kubeclient.resources import SERVICES
 
@@ -32,11 +32,8 @@ class SimulatedLoadBalancers(Controller):
             return  # a test may have written its own
         address = service["spec"].get("loadBalancerIP") or self._addresses.get(key) or self._free_address()
         self._addresses[key] = address
-        served: Service = {
-            **service,
-            "status": {**o.status(service), "loadBalancer": {"ingress": [{"ip": address}]}},
-        }
-        await ignore_not_found(self.client.update(SERVICES, served, subresource="status"))
+        status = {**o.status(service), "loadBalancer": {"ingress": [{"ip": address}]}}
+        await self.write_status(SERVICES, service, status)
 
     def _free_address(self) -> str:
         taken = set(self._addresses.values())

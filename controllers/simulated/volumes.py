@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from apimachinery import objects as o
+from apimachinery import persistentvolumes
 from apimachinery.api import PersistentVolumeClaim, StorageClass
 from apimachinery.objects import Object
 from controllers.localpath import plan
 from controllers.localpath.controller import LocalPathController
 from controllers.localpath.plan import Settings, Step, View
 from controllers.runtime import Context, TryAgain
-from controllers.volumes import model
 
 _WITHOUT_HELPER = {Step.START_MAKE: Step.CREATE_VOLUME, Step.START_REMOVE: Step.DROP_VOLUME}
 
@@ -28,10 +28,10 @@ class SimulatedProvisioner(LocalPathController):
             raise TryAgain(f"the storage class of {o.key(claim)} is not shown yet")
         volume = plan.new_volume(claim, storage_class, "", self.settings)
         spec = volume["spec"]
-        spec["volumeMode"] = model.mode_of(claim)
+        spec["volumeMode"] = persistentvolumes.mode_of(claim)
         # A `local` volume must name its node.
         spec["hostPath"] = spec.pop("local")
         del spec["nodeAffinity"]
-        if attributes_class := model.attributes_of(claim):
+        if attributes_class := persistentvolumes.attributes_of(claim):
             raise plan.Unprovisionable(f"volumeAttributesClassName {attributes_class} is not supported")
         return volume

@@ -18,20 +18,20 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import ClassVar, cast
 
-from apimachinery import errors, objects, selectors
+from apimachinery import errors, objects
 from apimachinery.api import (
     ControllerRevision,
     PersistentVolumeClaim,
     Pod,
     PodTemplateSpec,
     StatefulSet,
-    StatefulSetStatus,
 )
 from componentbase.log import V2, kobj
 from controllers import history
-from controllers.claims import Claimer
+from controllers.claims import Claimer, selector_of
 from controllers.podcontrol import (
     enqueue_owner,
     enqueue_when_available,
@@ -43,7 +43,6 @@ from controllers.runtime import (
     Context,
     Controller,
     TryAgain,
-    claimable,
     ignore_not_found,
     in_namespace,
 )
@@ -94,7 +93,8 @@ class StatefulSetController(Controller):
         self.wrote_pods = self.written_to(PODS)
         self.wrote_claims = self.written_to(PERSISTENTVOLUMECLAIMS)
         self.wrote_revisions = self.written_to(CONTROLLERREVISIONS)
-        self.claimer = Claimer(self.client, STATEFULSETS, PODS)
+        self.claimer = Claimer(self.client, STATEFULSETS, self.pods)
+        self.revision_claimer = Claimer(self.client, STATEFULSETS, self.revisions)
 
     async def sync(self, key: str) -> float | None:
         """Claim the pods, store the template, take one step, and report it (`UpdateStatefulSet`)."""
@@ -108,7 +108,9 @@ class StatefulSetController(Controller):
         if not all(written.settled(key) for written in all_written):
             return SETTLE_RETRY
 
-        owned = await self._claim_pods(stateful_set)
+        # The right labels are not enough: a pod also needs a name with an ordinal.
+        is_member = partial(identity.is_member, stateful_set)
+        owned = await self.claimer.claim(stateful_set, selector_of(stateful_set), is_member)
         revisions = await self._sync_revisions(stateful_set, owned)
         cached_claims = in_namespace(self.claims, objects.namespace(stateful_set))
         claims_by_name = {objects.name(claim): claim for claim in cached_claims}
@@ -119,26 +121,17 @@ class StatefulSetController(Controller):
 
         failure = await self._try_plan(view, compute_plan(view), revisions)
         status = compute_status(view, objects.status(stateful_set).get("collisionCount"))
-        await self._write_status(stateful_set, status)
+        await self.write_status(STATEFULSETS, stateful_set, status)
         await history.drop_surplus(self.client, stateful_set, revisions.history, self.wrote_revisions)
         if failure is not None:
             raise failure
         return None
 
-    async def _claim_pods(self, stateful_set: StatefulSet) -> list[Pod]:
-        """The set's pods. The right labels are not enough: a pod also needs a name with an ordinal."""
-        selector = selectors.label_selector_from(objects.spec(stateful_set).get("selector"))
-
-        def belongs_to_set(pod: Pod) -> bool:
-            return selector.matches(objects.labels(pod)) and identity.is_member(stateful_set, pod)
-
-        return await self.claimer.claim(stateful_set, belongs_to_set, claimable(self.pods, stateful_set))
-
     async def _sync_revisions(self, stateful_set: StatefulSet, owned: Sequence[Pod]) -> Revisions:
         """Make sure that the newest revision holds the set's template (`getStatefulSetRevisions`)."""
         status = objects.status(stateful_set)
         current = status.get("currentRevision") or ""
-        stored = await history.claim(self.client, self.revisions, stateful_set, STATEFULSETS)
+        stored = await self.revision_claimer.claim(stateful_set, selector_of(stateful_set))
         in_use = {identity.revision_of(pod) for pod in owned} | {current}
         changes = history.compute_history(stateful_set, STATEFULSETS, stored, in_use)
         try:
@@ -146,7 +139,9 @@ class StatefulSetController(Controller):
         except history.NameCollision as collision:
             # The count is part of the hash, so the next sync tries another name.
             count = (status.get("collisionCount") or 0) + 1
-            await self._write_status(stateful_set, {"replicas": 0, **status, "collisionCount": count})
+            await self.write_status(
+                STATEFULSETS, stateful_set, {"replicas": 0, **status, "collisionCount": count}
+            )
             raise TryAgain(str(collision)) from collision
 
         by_name = {objects.name(revision): revision for revision in [*stored, newest]}
@@ -264,10 +259,8 @@ class StatefulSetController(Controller):
     async def _delete_pod(self, stateful_set: StatefulSet, pod: Pod, purpose: str) -> None:
         fields = {"statefulSet": kobj(stateful_set), "pod": kobj(pod)}
         self.log.log(V2, "Pod of StatefulSet is terminating for %s", purpose, extra=fields)
-        # A replacement has the same name. The UID makes sure that we do not delete that one.
-        options = {"preconditions": {"uid": objects.uid(pod)}}
         try:
-            await self.client.delete(PODS, objects.name(pod), objects.namespace(pod), options=options)
+            await self.client.delete_object(PODS, pod)  # and not its replacement, which has the same name
         except errors.StatusError as error:
             if not errors.is_not_found(error) and not errors.is_conflict(error):
                 self._record_pod_event(stateful_set, "Delete", objects.name(pod), error)
@@ -283,12 +276,6 @@ class StatefulSetController(Controller):
             self.event(stateful_set, STATEFULSETS, f"Successful{verb}", f"{text} successful")
         else:
             self.warn(stateful_set, STATEFULSETS, f"Failed{verb}", f"{text} failed error: {error}")
-
-    async def _write_status(self, stateful_set: StatefulSet, status: StatefulSetStatus) -> None:
-        if status == objects.status(stateful_set):
-            return
-        updated = objects.with_status(stateful_set, status)
-        await ignore_not_found(self.client.update(STATEFULSETS, updated, subresource="status"))
 
     # -- from events to keys ---------------------------------------------------------------------------------
 

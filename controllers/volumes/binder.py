@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from apimachinery import objects as o
+from apimachinery import persistentvolumes as pv
 from apimachinery.api import PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimSpec
 from apimachinery.objects import Object
 from componentbase.log import V2, kobj
@@ -17,7 +18,6 @@ from controllers import pods
 from controllers.mutationcache import MutationCache
 from controllers.runtime import SETTLE_RETRY, Context, Controller, ignore_not_found, in_namespace
 from controllers.volumeprotection import claims_of
-from controllers.volumes import model as m
 from controllers.volumes import plan as p
 from kubeclient.resources import PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, STORAGECLASSES
 
@@ -104,17 +104,16 @@ class VolumeBinderController(Controller):
     async def _call_provisioner(
         self, claim: PersistentVolumeClaim, provisioner: str
     ) -> PersistentVolumeClaim:
-        notes = {m.STORAGE_PROVISIONER: provisioner, m.BETA_STORAGE_PROVISIONER: provisioner}
+        notes = {pv.STORAGE_PROVISIONER: provisioner, pv.BETA_STORAGE_PROVISIONER: provisioner}
         if notes.items() <= o.annotations_of(claim).items():
             return claim
-        return await self._update_claim(m.annotated(claim, **notes))
+        return await self._update_claim(pv.annotated(claim, **notes))
 
     async def _update_claim(self, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
         return self.claims.wrote(await self.client.update(PERSISTENTVOLUMECLAIMS, claim))
 
     async def _set_claim_status(self, claim: PersistentVolumeClaim, status: Object) -> None:
-        new = o.with_status(claim, status)
-        self.claims.wrote(await self.client.update(PERSISTENTVOLUMECLAIMS, new, subresource="status"))
+        self.claims.wrote(await self.client.update_status(PERSISTENTVOLUMECLAIMS, claim, status))
 
     def _all_volumes(self) -> dict[str, PersistentVolume]:
         cached = {o.name(each): each for each in self.volume_informer.store.list()}
@@ -152,7 +151,7 @@ class VolumeBinderController(Controller):
 
         If the cache lacks it, it is read from the API: a released volume may be deleted, and that is final.
         """
-        ref = m.claim_ref(volume) or {}
+        ref = pv.claim_ref(volume) or {}
         if not ref.get("uid"):
             return None
         namespace, name = str(ref.get("namespace", "")), str(ref.get("name", ""))
@@ -167,8 +166,7 @@ class VolumeBinderController(Controller):
         status = p.volume_status(volume, phase, message, now)
         if status is None:
             return volume
-        new = o.with_status(volume, status)
-        return self.volumes.wrote(await self.client.update(PERSISTENTVOLUMES, new, subresource="status"))
+        return self.volumes.wrote(await self.client.update_status(PERSISTENTVOLUMES, volume, status))
 
     # -- event handlers --------------------------------------------------------------------------------------
 
@@ -183,10 +181,10 @@ class VolumeBinderController(Controller):
         self.enqueue(volume)
         for claim in self.claim_informer.store.by_index("volumeName", o.name(volume)):
             self.enqueue(claim)
-        if m.claim_ref(volume) is not None:
+        if pv.claim_ref(volume) is not None:
             self._enqueue_claim(volume)
         elif o.status(volume).get("phase") == "Available":
-            self._enqueue_unbound(m.class_of(volume))
+            self._enqueue_unbound(pv.class_of(volume))
 
     def _enqueue_claim(self, volume: PersistentVolume) -> None:
         for key in _promised_to(volume):
@@ -194,11 +192,11 @@ class VolumeBinderController(Controller):
 
     def _enqueue_unbound(self, *classes: str) -> None:
         for claim in self.claim_informer.store.by_index("volumeName", ""):
-            if m.class_of(claim) in classes:
+            if pv.class_of(claim) in classes:
                 self.enqueue(claim)
 
 
 def _promised_to(volume: PersistentVolume) -> tuple[str, ...]:
     """The key of the claim that a volume refers to."""
-    ref = m.claim_ref(volume)
+    ref = pv.claim_ref(volume)
     return () if ref is None else (f"{ref.get('namespace', '')}/{ref.get('name', '')}",)

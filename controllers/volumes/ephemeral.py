@@ -10,6 +10,7 @@ from apimachinery import objects as o
 from apimachinery.api import ObjectMeta, PersistentVolumeClaim, Pod
 from controllers import pods
 from controllers.runtime import Context, Controller, TryAgain
+from kubeclient.manager.loops import ignore_already_exists
 from kubeclient.resources import PERSISTENTVOLUMECLAIMS, PODS
 
 
@@ -70,12 +71,8 @@ class EphemeralVolumeController(Controller):
         name, namespace = o.name(claim), o.namespace(pod)
         found = self.claims.store.get(f"{namespace}/{name}")
         if found is None:
-            try:
-                await self.client.create(PERSISTENTVOLUMECLAIMS, claim, namespace)
+            if await ignore_already_exists(self.client.create(PERSISTENTVOLUMECLAIMS, claim, namespace)):
                 return
-            except errors.StatusError as error:
-                if not errors.is_already_exists(error):
-                    raise
             found = await self.client.get(PERSISTENTVOLUMECLAIMS, name, namespace)
         if not o.is_controlled_by(found, pod):
             text = (

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import ClassVar
 
 from apimachinery import objects as o
+from apimachinery import persistentvolumes as pv
 from apimachinery import quantity
 from apimachinery.api import PersistentVolumeClaim
 from controllers.runtime import Context, Controller
-from controllers.volumes import model as m
 from kubeclient.resources import PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
 
 RESIZER = "volume.kubernetes.io/storage-resizer"
@@ -19,7 +19,7 @@ def wants_more(claim: PersistentVolumeClaim) -> bool:
     have = (o.status(claim).get("capacity") or {}).get("storage")
     if o.status(claim).get("phase") != "Bound" or have is None or o.is_terminating(claim):
         return False
-    return quantity.parse(str(have)) < m.requested(claim)
+    return quantity.parse(str(have)) < pv.requested(claim)
 
 
 class VolumeExpanderController(Controller):
@@ -42,9 +42,9 @@ class VolumeExpanderController(Controller):
         if claim is None or not wants_more(claim):
             return None
         volume = self.volumes.store.get(str(o.spec(claim).get("volumeName")))
-        if volume is None or not m.refers_to(volume, claim):
+        if volume is None or not pv.refers_to(volume, claim):
             return None
-        provisioner = o.annotations_of(volume).get(m.PROVISIONED_BY, "")
+        provisioner = o.annotations_of(volume).get(pv.PROVISIONED_BY, "")
         # The resizer of a CSI volume finds its claims by the driver's name.
         if (
             provisioner

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from apimachinery import objects as o
+from apimachinery import persistentvolumes as pv
 from apimachinery import selectors
 from apimachinery.api import PersistentVolume, PersistentVolumeClaim
 from apimachinery.quantity import Quantity
-from controllers.volumes import model as m
 
 
 def find(
@@ -20,15 +20,19 @@ def find(
     Among equal volumes the name decides. With `only_promised` only a reserved volume is returned,
     because the scheduler selects the volume (WaitForFirstConsumer).
     """
-    wanted, best = m.requested(claim), None
+    wanted, best = pv.requested(claim), None
     for volume in sorted(volumes, key=o.name):
-        if o.is_terminating(volume) or m.capacity(volume) < wanted or m.mode_of(volume) != m.mode_of(claim):
+        if (
+            o.is_terminating(volume)
+            or pv.capacity(volume) < wanted
+            or pv.mode_of(volume) != pv.mode_of(claim)
+        ):
             continue
-        if m.attributes_of(volume) != m.attributes_of(claim):
+        if pv.attributes_of(volume) != pv.attributes_of(claim):
             continue
-        if not m.access_modes(claim) <= m.access_modes(volume):
+        if not pv.access_modes(claim) <= pv.access_modes(volume):
             continue
-        if m.refers_to(volume, claim):
+        if pv.refers_to(volume, claim):
             return volume
         if only_promised or not _is_free(volume) or not _suits(volume, claim):
             continue
@@ -38,32 +42,32 @@ def find(
 
 
 def _cost(volume: PersistentVolume) -> tuple[int, Quantity]:
-    return len(m.access_modes(volume)), m.capacity(volume)
+    return len(pv.access_modes(volume)), pv.capacity(volume)
 
 
 def _is_free(volume: PersistentVolume) -> bool:
-    return m.claim_ref(volume) is None and o.status(volume).get("phase") == "Available"
+    return pv.claim_ref(volume) is None and o.status(volume).get("phase") == "Available"
 
 
 def _suits(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     selector = o.spec(claim).get("selector")
     if selector and not selectors.label_selector_from(selector).matches(o.labels(volume)):
         return False
-    return m.class_of(volume) == m.class_of(claim)
+    return pv.class_of(volume) == pv.class_of(claim)
 
 
 def mismatch(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str:
     """The reason why the volume that a claim names is unsuitable; "" when it is suitable."""
     if o.is_terminating(volume):
         return f'the volume is marked for deletion "{o.name(volume)}"'
-    if m.capacity(volume) < m.requested(claim):
+    if pv.capacity(volume) < pv.requested(claim):
         return "requested PV is too small"
-    if m.class_of(volume) != m.class_of(claim):
+    if pv.class_of(volume) != pv.class_of(claim):
         return "storageClassName does not match"
-    if m.attributes_of(volume) != m.attributes_of(claim):
+    if pv.attributes_of(volume) != pv.attributes_of(claim):
         return "volumeAttributesClassName does not match"
-    if m.mode_of(volume) != m.mode_of(claim):
+    if pv.mode_of(volume) != pv.mode_of(claim):
         return "incompatible volumeMode"
-    if not m.access_modes(claim) <= m.access_modes(volume):
+    if not pv.access_modes(claim) <= pv.access_modes(volume):
         return "incompatible accessMode"
     return ""

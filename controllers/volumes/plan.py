@@ -13,10 +13,10 @@ from typing import NamedTuple
 
 from apimachinery import defaultclasses
 from apimachinery import objects as o
+from apimachinery import persistentvolumes as pv
 from apimachinery.api import PersistentVolume, PersistentVolumeClaim, StorageClass
 from apimachinery.objects import Object
 from controllers.volumes import matching
-from controllers.volumes import model as m
 
 Volumes = Mapping[str, PersistentVolume]  # by name
 Classes = Mapping[str, StorageClass]
@@ -69,16 +69,16 @@ def plan_claim(
 ) -> ClaimPlan:
     """Decide the next change of a claim. `waiting` are names of pods that use it and have no node yet."""
     name = str(o.spec(claim).get("volumeName") or "")
-    if m.BIND_COMPLETED in o.annotations_of(claim):
+    if pv.BIND_COMPLETED in o.annotations_of(claim):
         return _completed(claim, volumes.get(name), name)
     if not name:
         return _unnamed(claim, volumes, classes, waiting)
     volume = volumes.get(name)
     if volume is None:
         return ClaimPlan(phase="Pending")
-    if m.refers_to(volume, claim):
+    if pv.refers_to(volume, claim):
         return ClaimPlan(bind=volume)
-    if m.claim_ref(volume) is not None:
+    if pv.claim_ref(volume) is not None:
         text = f'volume "{name}" already bound to a different claim.'
         return ClaimPlan(phase="Pending", note=Note("Warning", "FailedBinding", text))
     if why := matching.mismatch(volume, claim):
@@ -93,7 +93,7 @@ def _completed(claim: PersistentVolumeClaim, volume: PersistentVolume | None, na
         text = f"Bound claim has lost reference to PersistentVolume. {_DELETED}"
     elif volume is None:
         text = f"Bound claim has lost its PersistentVolume. {_DELETED}"
-    elif m.claim_ref(volume) is None or m.refers_to(volume, claim):
+    elif pv.claim_ref(volume) is None or pv.refers_to(volume, claim):
         return ClaimPlan(bind=volume)
     else:
         text = "Two claims are bound to the same volume, this one is bound incorrectly"
@@ -104,15 +104,15 @@ def _completed(claim: PersistentVolumeClaim, volume: PersistentVolume | None, na
 def _unnamed(
     claim: PersistentVolumeClaim, volumes: Volumes, classes: Classes, waiting: tuple[str, ...]
 ) -> ClaimPlan:
-    class_name = m.class_of(claim)
+    class_name = pv.class_of(claim)
     storage_class = classes.get(class_name, {})
     delayed = storage_class.get("volumeBindingMode") == "WaitForFirstConsumer"
     found = matching.find(claim, volumes.values(), only_promised=delayed)
     if found is not None:
         return ClaimPlan(bind=found)
-    if m.wants_default_class(claim) and (default := defaultclasses.default_class(classes.values())):
+    if pv.wants_default_class(claim) and (default := defaultclasses.default_class(classes.values())):
         return ClaimPlan(assign_class=default)
-    if delayed and m.SELECTED_NODE not in o.annotations_of(claim):
+    if delayed and pv.SELECTED_NODE not in o.annotations_of(claim):
         return ClaimPlan(phase="Pending", note=_delayed(waiting))
     if class_name:
         return _provision(class_name, storage_class)
@@ -152,22 +152,22 @@ def _provision(name: str, storage_class: StorageClass) -> ClaimPlan:
 
 def promised(volume: PersistentVolume, claim: PersistentVolumeClaim) -> PersistentVolume | None:
     """The volume with a complete reference to the claim."""
-    mine, ref = m.refers_to(volume, claim), m.claim_ref(volume) or {}
+    mine, ref = pv.refers_to(volume, claim), pv.claim_ref(volume) or {}
     if mine and ref.get("uid"):
         return None
-    new = volume if mine else m.annotated(volume, **{m.BOUND_BY_CONTROLLER: "yes"})
-    return {**new, "spec": {**o.spec(volume), "claimRef": m.reference_to(claim)}}
+    new = volume if mine else pv.annotated(volume, **{pv.BOUND_BY_CONTROLLER: "yes"})
+    return {**new, "spec": {**o.spec(volume), "claimRef": pv.reference_to(claim)}}
 
 
 def named(claim: PersistentVolumeClaim, volume: PersistentVolume) -> PersistentVolumeClaim | None:
     """The claim with the name of its volume and the annotation `bind-completed`."""
     notes = dict(o.annotations_of(claim))
     if not o.spec(claim).get("volumeName"):
-        notes[m.BOUND_BY_CONTROLLER] = "yes"
-    notes[m.BIND_COMPLETED] = "yes"
+        notes[pv.BOUND_BY_CONTROLLER] = "yes"
+    notes[pv.BIND_COMPLETED] = "yes"
     if notes == o.annotations_of(claim) and o.spec(claim).get("volumeName") == o.name(volume):
         return None
-    return {**m.annotated(claim, **notes), "spec": {**o.spec(claim), "volumeName": o.name(volume)}}
+    return {**pv.annotated(claim, **notes), "spec": {**o.spec(claim), "volumeName": o.name(volume)}}
 
 
 def claim_status(
@@ -188,8 +188,8 @@ def claim_status(
         size = (old.get("capacity") or {}).get("storage") or o.spec(volume)["capacity"]["storage"]
         modes = o.spec(volume).get("accessModes") or []
         new |= {"accessModes": modes, "capacity": {**(old.get("capacity") or {}), "storage": size}}
-        if old.get("phase", "Pending") == "Pending" and m.attributes_of(volume):
-            new[_CURRENT] = m.attributes_of(volume)
+        if old.get("phase", "Pending") == "Pending" and pv.attributes_of(volume):
+            new[_CURRENT] = pv.attributes_of(volume)
     return None if new == old else new
 
 
@@ -216,7 +216,7 @@ def plan_volume(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -
 
     `claim` is the one that the volume refers to by name and UID; None if it certainly does not exist.
     """
-    ref = m.claim_ref(volume)
+    ref = pv.claim_ref(volume)
     if ref is None or not ref.get("uid"):
         return VolumePlan(phase="Available", sync_claim=ref is not None)
     if claim is None:
@@ -225,14 +225,14 @@ def plan_volume(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -
     if bound_to == o.name(volume):
         return VolumePlan(phase="Bound")
     if not bound_to:
-        if m.mode_of(volume) != m.mode_of(claim):
+        if pv.mode_of(volume) != pv.mode_of(claim):
             text = (
                 "Cannot bind PersistentVolume to requested PersistentVolumeClaim "
                 f'"{o.name(claim)}" due to incompatible volumeMode.'
             )
             return VolumePlan(note=Note("Warning", "VolumeMismatch", text))
         return VolumePlan(sync_claim=True)
-    if m.PROVISIONED_BY in o.annotations_of(volume) and _policy(volume) == "Delete":
+    if pv.PROVISIONED_BY in o.annotations_of(volume) and _policy(volume) == "Delete":
         return _released(volume)  # provisioned for this claim, which uses another one: no longer needed
     return VolumePlan(unbind=True)
 
@@ -251,7 +251,7 @@ def _released(volume: PersistentVolume) -> VolumePlan:
         return VolumePlan("Failed", text, note=Note("Warning", "VolumeFailedRecycle", text))
     if (
         policy == "Delete"
-        and m.PROVISIONED_BY not in o.annotations_of(volume)
+        and pv.PROVISIONED_BY not in o.annotations_of(volume)
         and "csi" not in o.spec(volume)
     ):
         name = o.name(volume)
@@ -269,8 +269,8 @@ def unbound(volume: PersistentVolume) -> PersistentVolume:
     notes = dict(o.annotations_of(volume))
     spec = o.spec(volume).copy()
     spec.pop("claimRef", None)
-    if notes.pop(m.BOUND_BY_CONTROLLER, None) is None:
-        spec["claimRef"] = (m.claim_ref(volume) or {}).copy()
+    if notes.pop(pv.BOUND_BY_CONTROLLER, None) is None:
+        spec["claimRef"] = (pv.claim_ref(volume) or {}).copy()
         spec["claimRef"].pop("uid", None)
         spec["claimRef"].pop("resourceVersion", None)
     return {**volume, "metadata": {**o.meta(volume), "annotations": notes}, "spec": spec}

@@ -54,7 +54,7 @@ def conditions(service: Service, rows: Sequence[Row], now: float) -> list[Object
     found: list[Object] = [dict(each) for each in o.status(service).get("conditions") or ()]
     for kind, new in wanted.items():
         if new:
-            found = publishing.with_condition(found, new, now)
+            found = o.set_condition_at(found, new, now)
         elif (o.find_condition(found, kind) or {}).get("reason") in (CONFLICT, "PortsOpen"):
             found = o.drop_condition(found, kind)
     return found

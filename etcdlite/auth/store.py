@@ -18,7 +18,6 @@ from etcdlite.pb import auth_pb2
 from etcdlite.pb import rpc_pb2 as rpc
 
 ROOT: Final = "root"
-TABLES: Final = ("auth", "auth_user", "auth_role")
 REVISION_ROW: Final = b"revision"
 ENABLED_ROW: Final = b"enabled"
 _ROW_BYTES: Final = 511  # the longest key of the database

@@ -9,6 +9,7 @@ import time
 from typing import Any, Final
 from urllib.parse import quote
 
+from componentbase.tasks import until_one_returns
 from etcdlite.mvcc.errors import StoreError
 from etcdlite.pb.internal_pb2 import InternalRaftRequest, V2Request
 from etcdlite.server.context import Member
@@ -144,12 +145,7 @@ class V2:
         self._tree.events.watch(watcher, parsed.since, self._tree.index)
         try:
             await reply.begin(200, _JSON)
-            async with asyncio.TaskGroup() as tasks:
-                delivering = tasks.create_task(_deliver(events, reply, stream=parsed.stream))
-                disconnected = tasks.create_task(_leave(receive))
-                await asyncio.wait({delivering, disconnected}, return_when=asyncio.FIRST_COMPLETED)
-                delivering.cancel()
-                disconnected.cancel()
+            await until_one_returns(_deliver(events, reply, stream=parsed.stream), _leave(receive))
         finally:
             self._tree.events.remove(watcher)
         await reply.write(b"", last=True)

@@ -8,13 +8,14 @@ from dataclasses import dataclass, replace
 
 from apimachinery import objects as o
 from apimachinery.api import Pod
+from apimachinery.ipfamilies import host_port
 from deploy.bringup.finding import Finding, Topic
 from deploy.hosts.inspection import NO_SUCH_NAME, NOT_TRIED, OK, REFUSED, Attempt, Reply
 from deploy.topology import Topology
 from hardway.probes import names
 from hardway.probes.observation import End, Observation
 from hardway.probes.snapshot import Snapshot
-from kubeproxy.family import host_port, of_address
+from kubeproxy.family import of_address
 from kubeproxy.model import ServicePort
 from kubeproxy.trace import Packet
 

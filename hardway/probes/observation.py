@@ -11,6 +11,7 @@ from typing import NamedTuple
 from apimachinery import nodenetwork
 from apimachinery import objects as o
 from apimachinery.api import Pod, Service
+from apimachinery.ipfamilies import host_port
 from deploy.bringup.finding import Finding, Topic
 from deploy.hosts.inspection import NOT_TRIED, Attempt, Reply
 from deploy.topology import ROUTER, Topology
@@ -20,7 +21,7 @@ from hardway.probes.policies import Policies
 from hardway.probes.rules import Endpoint, Rules
 from hardway.probes.snapshot import Snapshot, pod_addresses
 from kubeproxy import policy
-from kubeproxy.family import FAMILIES, IPV4, IPFamily, host_port, of_address
+from kubeproxy.family import FAMILIES, IPV4, IPFamily, of_address
 from kubeproxy.model import ServicePort, location_of, service_ports
 
 PROXY, POLICY_AGENT = "kubeproxy", "networkpolicy"

@@ -14,6 +14,7 @@ from typing import Any
 
 from apimachinery import objects as o
 from apimachinery.errors import StatusError
+from apimachinery.persistentvolumes import claim_name
 from componentbase import features, log, tasks
 from componentbase.clock import RealClock
 from componentbase.csi.pb.registration_pb2 import PluginInfo
@@ -69,7 +70,7 @@ class _Volumes(VolumeManager):
         return set(self._held) | super().uids()
 
     async def _set_up(self, pod: Any, volume: Mapping[str, Any], held: Any, in_use: bool) -> tuple[Path, str]:
-        if claims.claim_name(pod, volume):
+        if claim_name(pod, volume):
             return await self._claimed(pod, volume, held, in_use)
         if not in_use and any(kind in volume for kind in CONTENT_KINDS):
             await self._write(pod, volume, held)

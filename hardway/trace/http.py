@@ -17,6 +17,7 @@ from urllib.parse import urlsplit
 
 from apimachinery import objects as o
 from apimachinery.api import Pod
+from apimachinery.ipfamilies import host_port
 from controllers.ingress import loadbalancers as services
 from controllers.ingress import matching
 from controllers.ingress.cache import Cache
@@ -44,7 +45,6 @@ from hardway.probes.snapshot import Snapshot, snapshot
 from hardway.trace import ingress, observed, requests
 from hardway.trace import packet as packets
 from hardway.trace.hops import Answer, Trace, TraceError
-from kubeproxy.family import host_port
 
 PROXY = "proxy"
 PORTS = {"http": 80, "https": 443}

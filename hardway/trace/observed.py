@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from apimachinery.api import Pod
+from apimachinery.ipfamilies import host_port
 from deploy.bringup.finding import Finding, Topic
 from deploy.hosts.inspection import CONNECT_TIMEOUT, NOT_TRIED, OK, REFUSED
 from deploy.plan.state import State
@@ -20,7 +21,7 @@ from hardway.probes.connections import Connection, dns_query, end_at, lookup
 from hardway.probes.observation import End, Observation
 from hardway.probes.snapshot import Snapshot
 from hardway.trace.hops import Answer, Sent, Trace
-from kubeproxy.family import host_port, of_address
+from kubeproxy.family import of_address
 
 # The kinds of hops at which a finding takes effect.
 STEPS: dict[str, tuple[str, ...]] = {

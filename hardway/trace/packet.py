@@ -22,6 +22,7 @@ import yaml
 from apimachinery import nodenetwork
 from apimachinery import objects as o
 from apimachinery.api import Pod, Service
+from apimachinery.ipfamilies import host_port
 from apimachinery.objects import AnyObject
 from clusterdns.records import Records, Result, Status
 from deploy.access.host import HOST_ERRORS, ClusterHost
@@ -33,7 +34,7 @@ from hardway.probes.snapshot import Snapshot, pod_addresses
 from hardway.trace.hops import Answer, Sent, Trace, TraceError
 from kubeproxy import iptables_compiler, policy
 from kubeproxy.compiler import Settings, compile_rules
-from kubeproxy.family import IPV4, IPV6, IPFamily, host_port, of_address
+from kubeproxy.family import IPV4, IPV6, IPFamily, of_address
 from kubeproxy.ipvs import compiler as ipvs
 from kubeproxy.model import Location, ServicePort, location_of, service_ports, service_ranges
 from kubeproxy.overlay.plan import DEVICE, PORT

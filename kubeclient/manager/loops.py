@@ -130,6 +130,12 @@ class Loop(abc.ABC, Generic[OptionsT]):
     def warn(self, obj: AnyObject, gvr: GVR, reason: str, message: str) -> None:
         self.event(obj, gvr, reason, message, "Warning")
 
+    async def write_status(self, gvr: GVR[ObjectT], obj: AnyObject, status: AnyObject) -> ObjectT | None:
+        """Write the status if it has changed. Returns None if it has not, or if the object is gone."""
+        if status == objects.status(obj):
+            return None
+        return await ignore_not_found(self.client.update_status(gvr, obj, status))
+
     def _log_failure(self, error: Exception, **fields: str) -> None:
         """Log a failed sync or pass as loudly as it deserves."""
         fields["err"] = str(error)
@@ -319,11 +325,15 @@ async def _run_when_synced(controller: Runnable, informers: InformerFactory) -> 
         raise
 
 
+async def ignore_already_exists(call: Awaitable[T]) -> T | None:
+    """The result of a create, or None when an object of that name exists."""
+    with errors.ignoring(errors.is_already_exists):
+        return await call
+    return None
+
+
 async def ignore_not_found(call: Awaitable[T]) -> T | None:
     """The result, or None when the object does not exist (for example a delete repeated after a crash)."""
-    try:
+    with errors.ignoring(errors.is_not_found):
         return await call
-    except errors.StatusError as error:
-        if errors.is_not_found(error):
-            return None
-        raise
+    return None

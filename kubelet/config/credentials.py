@@ -21,6 +21,7 @@ from cryptography import x509
 
 from apimachinery import objects as o
 from componentbase.clock import Clock
+from componentbase.tasks import until_one_returns
 from kubeclient.reload import replaced
 from kubeclient.rest import RestClient
 from kubeclient.transport import Target, target_of
@@ -79,7 +80,9 @@ class Credentials:
                 return  # the existing credentials are still valid
             log.info("no valid client certificate: requesting one with the bootstrap kubeconfig")
             async with RestClient.from_kubeconfig(self.bootstrap, user_agent="kubelet-bootstrap") as client:
-                await first_of(obtain(client, self.store, node, clock), meanwhile(self._anonymous_target()))
+                await until_one_returns(
+                    obtain(client, self.store, node, clock), meanwhile(self._anonymous_target())
+                )
             if self.store.certificate(clock.now()) is None:
                 raise CertificateRefused("the certificate that was issued is not valid now")
         await asyncio.to_thread(write_kubeconfig, Path(self.bootstrap), self.kubeconfig, self.store)
@@ -97,7 +100,7 @@ class Credentials:
         ways = [replaced(self.kubeconfig, clock), self._expired(clock)]
         if self.rotate:
             ways.append(supervise("certificate renewal", lambda: self._renewed(node, clock), clock))
-        await first_of(*ways)
+        await until_one_returns(*ways)
 
     async def _renewed(self, node: str, clock: Clock) -> None:
         async with RestClient.from_kubeconfig(self.in_use, user_agent="kubelet") as client:
@@ -127,12 +130,3 @@ def expiry_of(kubeconfig: Path) -> float | None:
         return min(x.not_valid_after_utc.timestamp() for x in x509.load_pem_x509_certificates(pem))
     except (KubeconfigError, OSError, ValueError):
         return None
-
-
-async def first_of(*works: Coroutine[Any, Any, None]) -> None:
-    """Run all until one returns, then cancel the others. Exceptions are raised as a group."""
-    async with asyncio.TaskGroup() as group:
-        tasks = [group.create_task(work) for work in works]
-        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-        for task in tasks:
-            task.cancel()

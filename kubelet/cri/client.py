@@ -9,6 +9,7 @@ starts nothing.
 
 from __future__ import annotations
 
+import contextlib
 import json
 import re
 from collections.abc import Awaitable, Callable, Mapping
@@ -76,14 +77,11 @@ class CriRuntime:
             )
         return self._stubs
 
-    async def _call(
-        self,
-        pick: Callable[[Any, Any], Callable[..., Awaitable[Response]]],
-        request: object,
-        timeout: float | None = None,
-    ) -> Response:
-        """Call a method of the runtime. The default of `timeout` is from the configuration."""
-        return await pick(*self._connect())(request, timeout=timeout or self._timeout)
+    async def _call(self, method: str, request: object, timeout: float | None = None) -> Response:
+        """Call a method of either service. The default of `timeout` is from the configuration."""
+        runtime, images = self._connect()
+        call: Callable[..., Awaitable[Response]] = getattr(runtime, method, None) or getattr(images, method)
+        return await call(request, timeout=timeout or self._timeout)
 
     async def _snapshots(self, method: str, request: object) -> Any:
         self._connect()
@@ -93,7 +91,7 @@ class CriRuntime:
 
     async def image_in_full(self, image: str) -> pb.ImageStatusResponse:
         request = pb.ImageStatusRequest(image=pb.ImageSpec(image=image), verbose=True)
-        return await self._call(lambda _, images: images.ImageStatus, request)
+        return await self._call("ImageStatus", request)
 
     async def _chain(self, image: str) -> str:
         response = await self.image_in_full(image)
@@ -123,10 +121,10 @@ class CriRuntime:
             self._channel, self._image_channel, self._stubs = None, None, None
 
     async def version(self) -> pb.VersionResponse:
-        return await self._call(lambda runtime, _: runtime.Version, pb.VersionRequest(version="v1"), 10)
+        return await self._call("Version", pb.VersionRequest(version="v1"), 10)
 
     async def status_in_full(self) -> pb.StatusResponse:
-        return await self._call(lambda runtime, _: runtime.Status, pb.StatusRequest(verbose=True), 10)
+        return await self._call("Status", pb.StatusRequest(verbose=True), 10)
 
     async def features(self) -> Features:
         message = await self.status_in_full()
@@ -147,68 +145,56 @@ class CriRuntime:
         """
         try:
             response: pb.RuntimeConfigResponse = await self._call(
-                lambda runtime, _: runtime.RuntimeConfig, pb.RuntimeConfigRequest(), 10
+                "RuntimeConfig", pb.RuntimeConfigRequest(), 10
             )
         except Unimplemented:
             return systemd_in(settings)
         return response.HasField("linux") and response.linux.cgroup_driver == pb.SYSTEMD
 
     async def status(self) -> pb.RuntimeStatus:
-        response: pb.StatusResponse = await self._call(
-            lambda runtime, _: runtime.Status, pb.StatusRequest(), 10
-        )
+        response: pb.StatusResponse = await self._call("Status", pb.StatusRequest(), 10)
         return response.status
 
     async def set_pod_cidr(self, ranges: str) -> None:
         config = pb.RuntimeConfig(network_config=pb.NetworkConfig(pod_cidr=ranges))
         request = pb.UpdateRuntimeConfigRequest(runtime_config=config)
-        await self._call(lambda runtime, _: runtime.UpdateRuntimeConfig, request, 10)
+        await self._call("UpdateRuntimeConfig", request, 10)
 
     async def list_sandboxes(self, labels: Mapping[str, str] | None = None) -> list[pb.PodSandbox]:
         request = pb.ListPodSandboxRequest(filter=pb.PodSandboxFilter(label_selector=labels))
-        response: pb.ListPodSandboxResponse = await self._call(
-            lambda runtime, _: runtime.ListPodSandbox, request
-        )
+        response: pb.ListPodSandboxResponse = await self._call("ListPodSandbox", request)
         return list(response.items)
 
     async def list_containers(self, labels: Mapping[str, str] | None = None) -> list[pb.Container]:
         request = pb.ListContainersRequest(filter=pb.ContainerFilter(label_selector=labels))
-        response: pb.ListContainersResponse = await self._call(
-            lambda runtime, _: runtime.ListContainers, request
-        )
+        response: pb.ListContainersResponse = await self._call("ListContainers", request)
         return list(response.containers)
 
     async def sandbox_status(self, sandbox_id: str, *, verbose: bool = False) -> pb.PodSandboxStatusResponse:
         request = pb.PodSandboxStatusRequest(pod_sandbox_id=sandbox_id, verbose=verbose)
-        return await self._call(lambda runtime, _: runtime.PodSandboxStatus, request)
+        return await self._call("PodSandboxStatus", request)
 
     async def container_status(self, container_id: str) -> pb.ContainerStatus:
         response: pb.ContainerStatusResponse = await self._call(
-            lambda runtime, _: runtime.ContainerStatus, pb.ContainerStatusRequest(container_id=container_id)
+            "ContainerStatus", pb.ContainerStatusRequest(container_id=container_id)
         )
         return response.status
 
     async def container_in_full(self, container_id: str) -> pb.ContainerStatusResponse:
         """The status with all that the runtime adds for debugging, such as the process id."""
         request = pb.ContainerStatusRequest(container_id=container_id, verbose=True)
-        return await self._call(lambda runtime, _: runtime.ContainerStatus, request)
+        return await self._call("ContainerStatus", request)
 
     async def run_sandbox(self, config: pb.PodSandboxConfig, handler: str = "") -> str:
         request = pb.RunPodSandboxRequest(config=config, runtime_handler=handler)
-        response: pb.RunPodSandboxResponse = await self._call(
-            lambda runtime, _: runtime.RunPodSandbox, request, 2 * self._timeout
-        )
+        response: pb.RunPodSandboxResponse = await self._call("RunPodSandbox", request, 2 * self._timeout)
         return response.pod_sandbox_id
 
     async def stop_sandbox(self, sandbox_id: str) -> None:
-        await self._gone_is_fine(
-            lambda runtime, _: runtime.StopPodSandbox, pb.StopPodSandboxRequest(pod_sandbox_id=sandbox_id)
-        )
+        await self._gone_is_fine("StopPodSandbox", pb.StopPodSandboxRequest(pod_sandbox_id=sandbox_id))
 
     async def remove_sandbox(self, sandbox_id: str) -> None:
-        await self._gone_is_fine(
-            lambda runtime, _: runtime.RemovePodSandbox, pb.RemovePodSandboxRequest(pod_sandbox_id=sandbox_id)
-        )
+        await self._gone_is_fine("RemovePodSandbox", pb.RemovePodSandboxRequest(pod_sandbox_id=sandbox_id))
         await self._images.release(sandbox_id)
 
     async def create_container(
@@ -219,71 +205,51 @@ class CriRuntime:
         request = pb.CreateContainerRequest(
             pod_sandbox_id=sandbox_id, config=config, sandbox_config=sandbox_config
         )
-        response: pb.CreateContainerResponse = await self._call(
-            lambda runtime, _: runtime.CreateContainer, request
-        )
+        response: pb.CreateContainerResponse = await self._call("CreateContainer", request)
         return response.container_id
 
     async def start_container(self, container_id: str) -> None:
-        await self._call(
-            lambda runtime, _: runtime.StartContainer, pb.StartContainerRequest(container_id=container_id)
-        )
+        await self._call("StartContainer", pb.StartContainerRequest(container_id=container_id))
 
     async def stop_container(self, container_id: str, grace: float) -> None:
         request = pb.StopContainerRequest(container_id=container_id, timeout=max(0, round(grace)))
-        await self._gone_is_fine(lambda runtime, _: runtime.StopContainer, request, self._timeout + grace)
+        await self._gone_is_fine("StopContainer", request, self._timeout + grace)
 
     async def remove_container(self, container_id: str) -> None:
-        await self._gone_is_fine(
-            lambda runtime, _: runtime.RemoveContainer, pb.RemoveContainerRequest(container_id=container_id)
-        )
+        await self._gone_is_fine("RemoveContainer", pb.RemoveContainerRequest(container_id=container_id))
 
     async def update_container(self, container_id: str, resources: pb.LinuxContainerResources) -> None:
         request = pb.UpdateContainerResourcesRequest(container_id=container_id, linux=resources)
-        await self._call(lambda runtime, _: runtime.UpdateContainerResources, request)
+        await self._call("UpdateContainerResources", request)
 
-    async def _gone_is_fine(
-        self,
-        pick: Callable[[Any, Any], Callable[..., Awaitable[object]]],
-        request: object,
-        timeout: float | None = None,
-    ) -> None:
-        try:
-            await self._call(pick, request, timeout)
-        except NotFound:
-            return
+    async def _gone_is_fine(self, method: str, request: object, timeout: float | None = None) -> None:
+        with contextlib.suppress(NotFound):
+            await self._call(method, request, timeout)
 
     async def exec_sync(self, container_id: str, command: list[str], timeout: float) -> ExecResult:
         request = pb.ExecSyncRequest(container_id=container_id, cmd=command, timeout=max(1, round(timeout)))
-        response: pb.ExecSyncResponse = await self._call(
-            lambda runtime, _: runtime.ExecSync, request, timeout + 10
-        )
+        response: pb.ExecSyncResponse = await self._call("ExecSync", request, timeout + 10)
         return ExecResult(response.stdout, response.stderr, response.exit_code)
 
     async def exec_url(self, request: pb.ExecRequest) -> str:
-        response: pb.ExecResponse = await self._call(lambda runtime, _: runtime.Exec, request)
+        response: pb.ExecResponse = await self._call("Exec", request)
         return response.url
 
     async def attach_url(self, request: pb.AttachRequest) -> str:
-        response: pb.AttachResponse = await self._call(lambda runtime, _: runtime.Attach, request)
+        response: pb.AttachResponse = await self._call("Attach", request)
         return response.url
 
     async def reopen_log(self, container_id: str) -> None:
-        await self._call(
-            lambda runtime, _: runtime.ReopenContainerLog,
-            pb.ReopenContainerLogRequest(container_id=container_id),
-        )
+        await self._call("ReopenContainerLog", pb.ReopenContainerLogRequest(container_id=container_id))
 
     async def container_stats(self) -> list[pb.ContainerStats]:
         response: pb.ListContainerStatsResponse = await self._call(
-            lambda runtime, _: runtime.ListContainerStats, pb.ListContainerStatsRequest()
+            "ListContainerStats", pb.ListContainerStatsRequest()
         )
         return list(response.stats)
 
     async def list_images(self) -> list[pb.Image]:
-        response: pb.ListImagesResponse = await self._call(
-            lambda _, images: images.ListImages, pb.ListImagesRequest()
-        )
+        response: pb.ListImagesResponse = await self._call("ListImages", pb.ListImagesRequest())
         labelled: set[str] = set()
         if response.images and not any(image.pinned for image in response.images):
             assert self._image_channel is not None
@@ -294,7 +260,7 @@ class CriRuntime:
         return list(response.images)
 
     async def filesystems_in_full(self) -> pb.ImageFsInfoResponse:
-        return await self._call(lambda _, images: images.ImageFsInfo, pb.ImageFsInfoRequest())
+        return await self._call("ImageFsInfo", pb.ImageFsInfoRequest())
 
     async def filesystems(self) -> Filesystems:
         response = await self.filesystems_in_full()
@@ -306,7 +272,7 @@ class CriRuntime:
     async def image_status(self, reference: str) -> pb.Image | None:
         for name in ownimages.lookup_order(reference):
             request = pb.ImageStatusRequest(image=pb.ImageSpec(image=name))
-            response: pb.ImageStatusResponse = await self._call(lambda _, images: images.ImageStatus, request)
+            response: pb.ImageStatusResponse = await self._call("ImageStatus", request)
             if response.HasField("image"):
                 return response.image
         return None
@@ -329,7 +295,7 @@ class CriRuntime:
 
     async def remove_image(self, reference: str) -> None:
         request = pb.RemoveImageRequest(image=pb.ImageSpec(image=reference))
-        await self._gone_is_fine(lambda _, images: images.RemoveImage, request)
+        await self._gone_is_fine("RemoveImage", request)
 
 
 def systemd_in(settings: str) -> bool:

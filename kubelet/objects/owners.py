@@ -18,4 +18,4 @@ def with_present_owner(dependent: ObjectT, node: AnyObject) -> ObjectT | None:
         owners.append({**owner, "uid": o.uid(node)} if is_node else owner)
     if owners == before:
         return None
-    return o.edited(dependent, metadata={**dependent["metadata"], "ownerReferences": owners})
+    return o.with_metadata(dependent, ownerReferences=owners)

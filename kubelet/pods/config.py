@@ -8,6 +8,7 @@ from typing import Any
 
 import orjson
 
+from apimachinery.podresources import containers_of
 from apimachinery.qos import qos_class
 from componentbase import wellknown
 from kubelet.base import defaults
@@ -16,7 +17,6 @@ from kubelet.pods import observed, resources
 from kubelet.pods.environment import ConfigError
 from kubelet.pods.expand import expand
 from kubelet.pods.security import sandbox_security, security_context
-from kubelet.pods.spec import known_containers
 
 HOSTS_FILE = "etc-hosts"  # in the pod's directory
 MESSAGE_PATH = "/dev/termination-log"
@@ -176,7 +176,7 @@ def sandbox_config(
     metadata, spec = pod["metadata"], pod["spec"]
     # Ephemeral containers count: each CreateContainer carries this configuration, and the runtime checks it.
     privileged = any(
-        (container.get("securityContext") or {}).get("privileged") for container in known_containers(spec)
+        (container.get("securityContext") or {}).get("privileged") for container in containers_of(spec)
     )
     sysctls = (spec.get("securityContext") or {}).get("sysctls") or []
     mappings = [] if spec.get("hostNetwork") else _port_mappings(spec)

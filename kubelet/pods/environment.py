@@ -13,10 +13,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from apimachinery.ipfamilies import host_port
+from apimachinery.podresources import containers_of
 from kubelet.pods import envfile
 from kubelet.pods.expand import expand
 from kubelet.pods.resources import milli, of_pod, whole
-from kubelet.pods.spec import known_containers
 
 _ESCAPES = {raw: f"\\{letter}" for raw, letter in zip('\a\b\f\n\r\t\v\\"', 'abfnrtv\\"', strict=True)}
 
@@ -43,7 +43,7 @@ def references(spec: Mapping[str, Any]) -> tuple[set[str], set[str]]:
     """Return the names of the ConfigMaps and Secrets that a pod's environment variables refer to."""
     configmaps: set[str] = set()
     secrets: set[str] = set()
-    for container in known_containers(spec):
+    for container in containers_of(spec):
         for source in container.get("envFrom", []):
             if "configMapRef" in source:
                 configmaps.add(source["configMapRef"]["name"])
@@ -253,14 +253,14 @@ def resource_value(
     the node's amount.
     """
     name = reference.get("containerName") or container["name"]
-    everything = known_containers(pod["spec"])
+    everything = containers_of(pod["spec"])
     target = next((c for c in everything if c["name"] == name), None)
     if target is None:
         raise ConfigError(f"container {name} not found")
     kind, _, resource = str(reference["resource"]).partition(".")
     if kind not in ("limits", "requests") or not resource:
         raise ConfigError(f"unsupported container resource: {reference['resource']}")
-    resources = target.get("resources") or {}
+    resources: Mapping[str, Any] = target.get("resources") or {}
     amount = (resources.get(kind) or {}).get(resource)
     if amount is None and kind == "requests":
         amount = (resources.get("limits") or {}).get(resource, "0")

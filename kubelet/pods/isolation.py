@@ -9,9 +9,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from apimachinery.podresources import containers_of
 from kubelet.cri.interface import Features, Handler
 from kubelet.pods.environment import ConfigError
-from kubelet.pods.spec import known_containers
 
 Refusal = tuple[str, str]
 
@@ -52,7 +52,7 @@ def refusal(spec: Mapping[str, Any], features: Features, security_modules: Secur
 def _contexts(spec: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
     """The security contexts of the pod and of its containers."""
     yield spec.get("securityContext") or {}
-    for container in known_containers(spec):
+    for container in containers_of(spec):
         yield container.get("securityContext") or {}
 
 

@@ -4,25 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from pathlib import PurePosixPath
-from typing import Any, cast
+from typing import Any
 
 from apimachinery import api
+from apimachinery.podresources import containers_of
 
 Container = Mapping[str, Any]
 KINDS = ("initContainers", "containers", "ephemeralContainers")
 
 
-def known_containers(spec: Mapping[str, Any]) -> list[Container]:
-    """All containers of the pod: init, regular and ephemeral ones."""
-    return [container for kind in KINDS for container in spec.get(kind) or []]
-
-
 def find_container(spec: Mapping[str, Any], name: str) -> api.Container:
     """The container of that name. Raises `KeyError`."""
-    found = next((container for container in known_containers(spec) if container["name"] == name), None)
+    found = next((container for container in containers_of(spec) if container["name"] == name), None)
     if found is None:
         raise KeyError(name)
-    return cast(api.Container, found)
+    return found
 
 
 def field_path(spec: Mapping[str, Any], name: str) -> str:
@@ -47,9 +43,9 @@ def about_container(pod: Mapping[str, Any], name: str) -> dict[str, Any]:
 def used_volumes(spec: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     """The volumes that a container refers to. The others are never set up."""
     names = set()
-    for container in known_containers(spec):
-        for kind in ("volumeMounts", "volumeDevices"):
-            names |= {each["name"] for each in container.get(kind) or ()}
+    for container in containers_of(spec):
+        names |= {mount["name"] for mount in container.get("volumeMounts") or ()}
+        names |= {device["name"] for device in container.get("volumeDevices") or ()}
         origins = (variable.get("valueFrom") or {} for variable in container.get("env") or ())
         names |= {origin["fileKeyRef"]["volumeName"] for origin in origins if "fileKeyRef" in origin}
     return [volume for volume in spec.get("volumes") or () if volume["name"] in names]
@@ -58,7 +54,7 @@ def used_volumes(spec: Mapping[str, Any]) -> list[Mapping[str, Any]]:
 def mount_points_in(spec: Mapping[str, Any], volume: str) -> set[str]:
     """The paths inside a volume at which some container mounts another one."""
     found = set()
-    for container in known_containers(spec):
+    for container in containers_of(spec):
         mounts = [(m, PurePosixPath("/", m["mountPath"])) for m in container.get("volumeMounts") or ()]
         for mount, outer in mounts:
             if mount["name"] == volume and not (mount.get("subPath") or mount.get("subPathExpr")):

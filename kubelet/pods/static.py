@@ -17,11 +17,11 @@ from apimachinery.api import ObjectMeta, OwnerReference, Pod, PodStatus
 from apimachinery.kinds.pod.defaults import default_pod
 from apimachinery.kinds.pod.spec import validate_pod
 from apimachinery.kinds.pods import KINDS
+from apimachinery.podresources import containers_of
 from apimachinery.schema.decode import decode
 from apimachinery.userfiles import nodes
 from componentbase import gates
 from kubelet.pods.lifecycle import TERMINAL_PHASES
-from kubelet.pods.spec import known_containers
 
 CONFIG_HASH = "kubernetes.io/config.hash"
 CONFIG_SOURCE = "kubernetes.io/config.source"
@@ -123,7 +123,7 @@ def _refuse_api_objects(spec: Mapping[str, Any]) -> None:
     for volume in spec.get("volumes", []):
         for referred in _referred_objects(volume):
             raise ManifestError(f"static pods may not refer to {referred} (volume {volume.get('name')})")
-    for container in known_containers(spec):
+    for container in containers_of(spec):
         kinds = {kind for variable in container.get("env", []) for kind in variable.get("valueFrom") or {}}
         if container.get("envFrom") or kinds & {"configMapKeyRef", "secretKeyRef"}:
             raise ManifestError(

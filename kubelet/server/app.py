@@ -18,28 +18,29 @@ import orjson
 
 from apimachinery import errors
 from apimachinery.objects import parse_time
+from apimachinery.podresources import containers_of
 from componentbase import ciphers, debugflags, metrics, tlsutil
 from componentbase.health import Health
 from componentbase.http.server import serve
+from componentbase.tasks import until_one_returns
 from componentbase.zpages import FLAGZ, STATUSZ, Pages, WithPages
 from kubelet.agent import Kubelet
 from kubelet.base.supervisor import supervise
 from kubelet.config import configz
 from kubelet.config.certificates import CertificateStore, renew, serving
-from kubelet.config.credentials import first_of
 from kubelet.config.file import KubeletConfig
 from kubelet.config.settings import Settings
 from kubelet.cri.interface import RuntimeFailure
 from kubelet.pods.observed import CREATED, EXITED, ContainerView
-from kubelet.pods.spec import known_containers
 from kubelet.runtime.logs import LogError, LogOptions, read_log
 from kubelet.server import nodelogs
-from kubelet.server.auth import Denied, Guard
+from kubelet.server.auth import Guard
 from kubelet.server.cadvisor import cadvisor_metrics
 from kubelet.server.gauges import kubelet_metrics
 from kubelet.server.nocertificate import refuse_handshakes
+from kubelet.server.refusal import Refused
 from kubelet.server.stats import resource_metrics, summary
-from kubelet.server.upgrade import Refused, Streams
+from kubelet.server.upgrade import Streams
 from pki.selfsigned import ensure_pair
 
 log = logging.getLogger(__name__)
@@ -135,8 +136,6 @@ class Server:
             peer = (scope["extensions"].get("tls") or {}).get("peer_cert_der")
             await self._guard.check(request.method, scope["path"], bearer, peer)
             await self._route(request, receive, send)
-        except Denied as denied:
-            await respond(send, denied.status, str(denied))
         except Refused as refused:
             await respond(send, refused.status, str(refused))
         except LogError as error:
@@ -225,12 +224,12 @@ class Server:
             if self._kubelet.settings.config.system_log_query:
                 query = nodelogs.parse_query(request.query)
             if query is not None and path:
-                raise nodelogs.BadQuery(406, "path not allowed in query mode")
+                raise Refused(406, "path not allowed in query mode")
             if query is not None and query.services:
                 await send_stream(send, receive, nodelogs.service_logs(query))
                 return
             found = await asyncio.to_thread(nodelogs.at, query.file if query is not None else path)
-        except nodelogs.BadQuery as error:
+        except Refused as error:
             await respond(send, error.status, f"{error}\n")
         except OSError:
             await respond(send, 404, "404 page not found\n")
@@ -261,7 +260,7 @@ class Server:
         if view is None:
             pod = self._kubelet.workers.find_pod(uid) or {"spec": {}}
             spec = pod["spec"]
-            names = {container["name"] for container in known_containers(spec)}
+            names = {container["name"] for container in containers_of(spec)}
             if parts[-1] not in names:
                 raise Refused(404, f"container {parts[-1]} not found in pod {parts[1]}_{parts[0]}")
             where = f'container "{parts[-1]}" in pod "{parts[1]}"'
@@ -335,7 +334,7 @@ class Server:
         """True if the container has a terminal. Attach must use the same setting."""
         uid = self._find_pod(request.segments[1], request.segments[2])
         spec = (self._kubelet.workers.find_pod(uid) or {"spec": {}})["spec"]
-        return any(c["name"] == request.segments[-1] and c.get("tty") for c in known_containers(spec))
+        return any(c["name"] == request.segments[-1] and c.get("tty") for c in containers_of(spec))
 
 
 def running_pods(kubelet: Kubelet) -> dict[str, Any]:
@@ -413,11 +412,7 @@ async def send_stream(send: Send, receive: Receive, pieces: Any) -> None:
             async for piece in pieces:
                 await send({"type": "http.response.body", "body": piece, "more_body": True})
 
-    async with asyncio.TaskGroup() as group:
-        tasks = [group.create_task(copy()), group.create_task(gone())]
-        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-        for task in tasks:
-            task.cancel()
+    await until_one_returns(copy(), gone())
     await send({"type": "http.response.body", "body": b""})
 
 
@@ -477,7 +472,7 @@ async def _serve_with_requested(kubelet: Kubelet, app: Server) -> None:
     settings, config = kubelet.settings, kubelet.settings.config
     store = CertificateStore(settings.certificates, serving(settings.node_name, settings.node_ips))
     if store.certificate(kubelet.clock.now()) is None:
-        await first_of(
+        await until_one_returns(
             renew(kubelet.client, store, settings.node_name, kubelet.clock),
             refuse_handshakes(config.address, config.port),
         )

@@ -7,23 +7,20 @@ their results are cached.
 from __future__ import annotations
 
 import logging
-from collections import OrderedDict
-from dataclasses import dataclass
-from typing import Any
 
 from apimachinery.errors import StatusError
 from componentbase import clientcerts, tlsutil
 from componentbase.clock import Clock
 from componentbase.log import Limited
 from componentbase.tlserrors import log_unverified
-from kubeclient.delegated import send_review
-from kubeclient.resources import GVR, SUBJECTACCESSREVIEWS, TOKENREVIEWS
+from kubeclient.delegated import ANONYMOUS, Remembered, User, review_token, send_review
+from kubeclient.resources import SUBJECTACCESSREVIEWS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubelet.config.file import KubeletConfig
+from kubelet.server.refusal import Refused
 
 log = logging.getLogger(__name__)
 
-CACHE = 4096
 SUBRESOURCES = {
     "stats": "stats",
     "metrics": "metrics",
@@ -53,41 +50,6 @@ NO_AUTHORIZER = (
 VERBS = {"GET": "get", "HEAD": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
 
 
-@dataclass(frozen=True, slots=True)
-class User:
-    """The name, uid and groups of a caller."""
-
-    name: str
-    uid: str = ""
-    groups: tuple[str, ...] = ()
-
-
-class Denied(Exception):
-    """The request is denied. `status` is the HTTP status; the client gets the message."""
-
-    def __init__(self, status: int, message: str) -> None:
-        super().__init__(message)
-        self.status = status
-
-
-class _Cache:
-    """Cached results of the apiserver, each with an expiry time."""
-
-    def __init__(self, clock: Clock) -> None:
-        self._clock = clock
-        self._held: OrderedDict[object, tuple[float, Any]] = OrderedDict()
-
-    def get(self, key: object) -> Any:
-        until, value = self._held.get(key, (0.0, None))
-        return value if until > self._clock.monotonic() else None
-
-    def put(self, key: object, value: Any, seconds: float) -> None:
-        self._held[key] = (self._clock.monotonic() + seconds, value)
-        self._held.move_to_end(key)
-        while len(self._held) > CACHE:
-            self._held.popitem(last=False)
-
-
 class Guard:
     """Authenticates and authorizes requests."""
 
@@ -97,14 +59,18 @@ class Guard:
         self._client, self._config, self._node = client, config, node
         self._standalone = standalone
         self._log = Limited(log, clock.monotonic)
-        self._users, self._decisions = _Cache(clock), _Cache(clock)
+        self._users, self._decisions = Remembered(clock.monotonic), Remembered(clock.monotonic)
         self._client_ca = clientcerts.AuthorityFile(config.client_ca_file, clock.monotonic)
 
     async def check(self, method: str, path: str, token: str, certificate: bytes | None) -> User:
-        """The caller, if the request is allowed. Raises `Denied`."""
-        user = await self._identify(token, certificate)
-        if self._config.authorization_mode != "AlwaysAllow":
-            await self._authorize(user, method, path)
+        """The caller, if the request is allowed. Raises `Refused`."""
+        try:
+            user = await self._identify(token, certificate)
+            if self._config.authorization_mode != "AlwaysAllow":
+                await self._authorize(user, method, path)
+        except (StatusError, ConnectionFailed) as error:
+            log.warning("review failed: %s", error)
+            raise Refused(500, f"Internal Error: {error}") from error
         return user
 
     async def _identify(self, token: str, certificate: bytes | None) -> User:
@@ -118,22 +84,19 @@ class Guard:
         if token and self._config.webhook_authentication:
             return await self._review_token(token)
         if self._config.anonymous and not token and not flaw:
-            return User("system:anonymous", groups=("system:unauthenticated",))
+            return ANONYMOUS
         if not token and not flaw:
             cause = NO_CREDENTIALS if self._config.client_ca_file else NO_CLIENT_CA
             self._log.warning(f"The kubelet refused a request as Unauthorized: {cause}. {FOR_APISERVER}")
-        raise Denied(401, "Unauthorized")
+        raise Refused(401, "Unauthorized")
 
     async def _review_token(self, token: str) -> User:
-        known = self._users.get(token)
+        known: User | None = self._users.get(token)
         if known is not None:
-            return User(known.name, known.uid, known.groups)
-        review = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
-        status = await self._review(TOKENREVIEWS, review)
-        if not status.get("authenticated"):
-            raise Denied(401, "Unauthorized")
-        held = status.get("user") or {}
-        user = User(held.get("username", ""), held.get("uid", ""), tuple(held.get("groups") or ()))
+            return known
+        user = await review_token(self._client, token)
+        if user is None:
+            raise Refused(401, "Unauthorized")
         self._users.put(token, user, self._config.authentication_ttl)
         return user
 
@@ -148,7 +111,7 @@ class Guard:
         what = (
             f"verb={VERBS.get(method, method.lower())}, resource=nodes, subresource(s)=[{' '.join(wanted)}]"
         )
-        raise Denied(403, f"Forbidden (user={user.name}, {what})")
+        raise Refused(403, f"Forbidden (user={user.name}, {what})")
 
     async def _allowed(self, user: User, verb: str, subresource: str) -> bool:
         if self._standalone:
@@ -169,15 +132,7 @@ class Guard:
                 "resourceAttributes": {**attributes, "name": self._node},
             },
         }
-        allowed = bool((await self._review(SUBJECTACCESSREVIEWS, review)).get("allowed"))
+        allowed = bool((await send_review(self._client, SUBJECTACCESSREVIEWS, review)).get("allowed"))
         ttl = self._config.authorized_ttl if allowed else self._config.unauthorized_ttl
         self._decisions.put(key, allowed, ttl)
         return allowed
-
-    async def _review(self, gvr: GVR, review: dict[str, Any]) -> dict[str, Any]:
-        """Create a review and return its status. Raises `Denied` if the apiserver does not respond."""
-        try:
-            return await send_review(self._client, gvr, review)
-        except (StatusError, ConnectionFailed) as error:
-            log.warning("review failed: %s", error)
-            raise Denied(500, f"Internal Error: {error}") from error

@@ -17,9 +17,11 @@ from pathlib import Path
 from urllib.parse import quote
 
 from apimachinery.objects import parse_time
+from componentbase import programs
 from componentbase.logtimes import time_of
 from kubelet.base import safepaths
 from kubelet.runtime.logs import BLOCK, tail_offset
+from kubelet.server.refusal import Refused
 
 ROOT = Path("/var/log")
 MOST_LINES, MOST_SERVICES, LONGEST_NAME = 100_000, 4, 256
@@ -27,14 +29,6 @@ SERVICE = re.compile(r"[a-zA-Z0-9_@.-]+")
 TIME_LIMIT = 30.0  # the maximum time in seconds for reading the journal
 OPTIONS = ("sinceTime", "untilTime", "tailLines", "pattern", "boot")
 NO_OPTIONS = "\noptions present and query resolved to log files for [{}]\ntry without specifying options\n"
-
-
-class BadQuery(Exception):
-    """The query is invalid. `status` is the HTTP status."""
-
-    def __init__(self, status: int, message: str) -> None:
-        super().__init__(message)
-        self.status = status
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +43,7 @@ class Query:
 
 
 def parse_query(query: Mapping[str, Sequence[str]]) -> Query | None:
-    """Parse the query of a request; None if it has none. Raises `BadQuery`."""
+    """Parse the query of a request; None if it has none. Raises `Refused`."""
     if not any(name in query for name in ("query", *OPTIONS)):
         return None
     names = [name for name in query.get("query", ()) if name.strip()]
@@ -58,7 +52,7 @@ def parse_query(query: Mapping[str, Sequence[str]]) -> Query | None:
     one = {name: query[name][0] for name in OPTIONS if query.get(name, [""])[0]}
     if not names:
         message = "cannot be empty with options" if one else "query cannot be empty"
-        raise BadQuery(400, f"query: Required value: {message}")
+        raise Refused(400, f"query: Required value: {message}")
     _check_names(files, services, one)
     try:
         made = Query(
@@ -71,32 +65,32 @@ def parse_query(query: Mapping[str, Sequence[str]]) -> Query | None:
             int(one["boot"]) if "boot" in one else None,
         )
     except ValueError as error:
-        raise BadQuery(400, str(error)) from error
+        raise Refused(400, str(error)) from error
     _check_values(made)
     return made
 
 
 def _check_names(files: list[str], services: list[str], options: Mapping[str, str]) -> None:
     if files and services:
-        raise BadQuery(406, "query: Invalid value: cannot specify a file and service")
+        raise Refused(406, "query: Invalid value: cannot specify a file and service")
     if len(files) > 1:
-        raise BadQuery(406, "query: Invalid value: cannot specify more than one file")
+        raise Refused(406, "query: Invalid value: cannot specify more than one file")
     if files and options:
-        raise BadQuery(406, "query: Invalid value: cannot specify file with options")
+        raise Refused(406, "query: Invalid value: cannot specify file with options")
     if len(services) > MOST_SERVICES:
-        raise BadQuery(406, f"query: Too many: {len(services)}: must have at most {MOST_SERVICES} items")
+        raise Refused(406, f"query: Too many: {len(services)}: must have at most {MOST_SERVICES} items")
     for name in services:
         if len(name) > LONGEST_NAME or not SERVICE.fullmatch(name) or name.startswith("."):
-            raise BadQuery(406, f'query: Invalid value: "{name}": input contains unsupported characters')
+            raise Refused(406, f'query: Invalid value: "{name}": input contains unsupported characters')
 
 
 def _check_values(query: Query) -> None:
     if query.since is not None and query.until is not None and query.since > query.until:
-        raise BadQuery(406, "untilTime: Invalid value: must be after `sinceTime`")
+        raise Refused(406, "untilTime: Invalid value: must be after `sinceTime`")
     if query.tail is not None and not 0 <= query.tail <= MOST_LINES:
-        raise BadQuery(406, f"tailLines: Invalid value: must be between 0 and {MOST_LINES}, inclusive")
+        raise Refused(406, f"tailLines: Invalid value: must be between 0 and {MOST_LINES}, inclusive")
     if query.boot is not None and query.boot > 0:
-        raise BadQuery(406, "boot: Invalid value: must be less than 1")
+        raise Refused(406, "boot: Invalid value: must be less than 1")
 
 
 async def service_logs(query: Query, root: Path = ROOT) -> AsyncIterator[bytes]:
@@ -128,15 +122,9 @@ async def service_logs(query: Query, root: Path = ROOT) -> AsyncIterator[bytes]:
 async def journal_units() -> frozenset[str]:
     """The units in the machine's journal; empty if there is no journal."""
     try:
-        found = await asyncio.create_subprocess_exec(
-            *("journalctl", "--field", "_SYSTEMD_UNIT"),
-            stdin=asyncio.subprocess.DEVNULL,
-            stdout=asyncio.subprocess.PIPE,
-            stderr=asyncio.subprocess.DEVNULL,
-        )
+        _, out, _ = await programs.run(["journalctl", "--field", "_SYSTEMD_UNIT"])
     except OSError:
         return frozenset()
-    out, _ = await found.communicate()
     return frozenset(out.decode(errors="replace").split())
 
 

@@ -29,6 +29,7 @@ from componentbase.streams.websocket import (
 from kubelet.cri.interface import Runtime
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.server import portforward
+from kubelet.server.refusal import Refused
 from kubelet.server.remotecommand import (
     NUMBERS,
     SPDY_PROTOCOL,
@@ -47,14 +48,6 @@ log = logging.getLogger(__name__)
 Query = Mapping[str, list[str]]
 PORTFORWARD_SPDY = "portforward.k8s.io"
 BEFORE_V4 = (V1, V1_BASE64, UNNAMED)
-
-
-class Refused(Exception):
-    """The request cannot be served. `status` is the HTTP status."""
-
-    def __init__(self, status: int, message: str) -> None:
-        super().__init__(message)
-        self.status = status
 
 
 def wanted_pipes(query: Query, tty: bool | None = None) -> StreamOptions:

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from apimachinery.api import Pod, Service
 from apimachinery.objects import AnyObject
+from apimachinery.podresources import containers_of
 from componentbase.backoff import Backoff
 from componentbase.clock import TimerClock
 from componentbase.tasks import Background, forever
@@ -31,7 +32,6 @@ from kubelet.cri.pb import api_pb2 as pb
 from kubelet.dra.manager import ClaimManager
 from kubelet.node.machine import Machine
 from kubelet.pods.observed import ContainerView
-from kubelet.pods.spec import known_containers
 from kubelet.runtime.logfiles import LogFiles
 from kubelet.sync.admitting import Admitter
 from kubelet.sync.configuring import ConfigBuilder, ContainerStart
@@ -86,7 +86,7 @@ class HollowVolumes(VolumeManager):
 
     async def ensure(self, pod: AnyObject, *, in_use: bool = False) -> dict[str, Path]:
         path, spec = self.pod_dir(pod["metadata"]["uid"]), pod["spec"]
-        block = {each["name"] for one in known_containers(spec) for each in one.get("volumeDevices") or ()}
+        block = {each["name"] for one in containers_of(spec) for each in one.get("volumeDevices") or ()}
         names = (volume["name"] for volume in spec.get("volumes", []))
         return {name: path / (DEVICES if name in block else "volumes") / name for name in names}
 

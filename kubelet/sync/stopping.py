@@ -26,13 +26,13 @@ from typing import Any
 import orjson
 
 from apimachinery.api import Pod, PodSpec
-from apimachinery.podresources import is_sidecar
+from apimachinery.podresources import containers_of, is_sidecar
 from componentbase.clock import Clock
 from componentbase.log import V2, V3
 from componentbase.tasks import Background
 from kubelet.cri.interface import Runtime
 from kubelet.pods.observed import CREATED, PRE_STOP, ContainerView, PodView
-from kubelet.pods.spec import about_container, known_containers
+from kubelet.pods.spec import about_container
 from kubelet.runtime.logfiles import LogFiles
 from kubelet.sync.prober import RunAction, as_hook
 from kubelet.sync.work import Recorder, log_fields
@@ -123,7 +123,7 @@ class Stopper:
     ) -> None:
         """A hook that fails is reported, but cannot prevent the stop."""
         # The spec only resolves the name of a port.
-        specs = {spec["name"]: spec for spec in known_containers(pod["spec"])}
+        specs = {spec["name"]: spec for spec in containers_of(pod["spec"])}
         spec = specs.get(container.name, {"name": container.name})
         fields = log_fields(pod, containerName=container.name)
         log.log(V3, "Running preStop hook", extra=fields)

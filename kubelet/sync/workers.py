@@ -16,7 +16,6 @@ Upstream: pod_workers.go.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 from collections.abc import Callable
 
@@ -26,7 +25,7 @@ from apimachinery.objects import AnyObject
 from componentbase import tracing
 from componentbase.clock import Clock
 from componentbase.log import V2, kobj
-from componentbase.tasks import Background
+from componentbase.tasks import Background, wait_at_most
 from kubelet.base import metrics
 from kubelet.base.supervisor import supervise
 from kubelet.pods.lifecycle import EVICTED, TERMINAL_PHASES, Admission, Deletion, Failure, WorkerState
@@ -195,9 +194,7 @@ class PodWorkers:
                 delay = sync.result()
                 if delay is None:
                     break
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(delay):
-                        await work.wake.wait()
+                await wait_at_most(delay, work.wake)
         del self._work[work.uid]
         if work.restored is not None:
             self._add_pod(work.restored)

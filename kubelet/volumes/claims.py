@@ -12,6 +12,7 @@ from typing import Any
 
 from apimachinery import objects as o
 from apimachinery.nodeaffinity import selector_matches_node
+from apimachinery.persistentvolumes import claim_name
 from apimachinery.volumeprotection import CLAIM_FINALIZER
 from kubelet.objects.payload import CONTENT_KINDS, VolumeError, WrongVolumeMode
 from kubelet.volumes.intree.plugins import PLUGINS
@@ -54,16 +55,6 @@ class Backing:
         """The group that the containers join, if the PersistentVolume names a valid one."""
         text = o.annotations_of(self.volume).get(GROUP, "")
         return int(text) if re.fullmatch(r"[0-9]{1,10}", text) else None
-
-
-def claim_name(pod: Object, volume: Object) -> str:
-    """The name of the claim for a volume; "" if the volume is not a claim.
-
-    The claim of a generic ephemeral volume is named `<pod>-<volume>`.
-    """
-    if "persistentVolumeClaim" in volume:
-        return str(volume["persistentVolumeClaim"]["claimName"])
-    return f"{pod['metadata']['name']}-{volume['name']}" if "ephemeral" in volume else ""
 
 
 def bound_volume(pod: Object, volume: Object, claim: Object | None) -> str:

@@ -20,6 +20,7 @@ from typing import Any, NamedTuple, Protocol
 
 from apimachinery import strictpath
 from apimachinery.api import Pod
+from apimachinery.persistentvolumes import claim_name
 from componentbase import tracing
 from componentbase.log import V2, kobj
 from kubelet.base import metrics
@@ -231,7 +232,7 @@ class VolumeManager:
     ) -> tuple[Path, str]:
         """The path and the plugin of a bound claim's volume."""
         namespace = pod["metadata"].get("namespace", "default")
-        claim = await self._objects.claim(namespace, claims.claim_name(pod, volume))
+        claim = await self._objects.claim(namespace, claim_name(pod, volume))
         name = claims.bound_volume(pod, volume, claim)
         assert claim is not None
         persistent = await self._objects.volume(name)
@@ -301,7 +302,7 @@ class VolumeManager:
             volume
             for volume in pod["spec"].get("volumes") or ()
             if held.plugins.get(volume["name"], HOST_PATH) != HOST_PATH
-            and (claims.claim_name(pod, volume) or not only_claims)
+            and (claim_name(pod, volume) or not only_claims)
         ]
         found = await asyncio.gather(
             *(self._usage_of(pod, each, held.paths[each["name"]]) for each in volumes)
@@ -314,7 +315,7 @@ class VolumeManager:
             on_disk = not await asyncio.to_thread(os.path.ismount, path)
             return Usage(name, "", await asyncio.to_thread(host.usage, path, walk=on_disk), on_disk)
         stats = await self._reconciler.usage(pod["metadata"]["uid"], name) if self._reconciler else {}
-        return Usage(name, claims.claim_name(pod, volume), stats)
+        return Usage(name, claim_name(pod, volume), stats)
 
     async def tear_down(self, uid: str) -> None:
         """Unmount and delete the volumes of a pod that has terminated. Idempotent. Raises OSError."""

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from apimachinery.api import Pod
+from apimachinery.persistentvolumes import claim_name
 from kubelet.objects.payload import VolumeError
 from kubelet.objects.source import Objects
 from kubelet.volumes import claims
@@ -34,7 +35,7 @@ class PodVolume:
     @property
     def read_only(self) -> bool:
         """A pod can name one claim in two volumes, which share a mount. The runtime restricts the reader."""
-        claim_of = {each["name"]: claims.claim_name(self.pod, each) for each in self.pod["spec"]["volumes"]}
+        claim_of = {each["name"]: claim_name(self.pod, each) for each in self.pod["spec"]["volumes"]}
         names = {self.name} | {
             name for name, claim in claim_of.items() if claim and claim == claim_of[self.name]
         }

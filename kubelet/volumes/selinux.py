@@ -11,9 +11,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from apimachinery.podresources import containers_of
 from kubelet.objects.payload import VolumeError
 from kubelet.pods.security import selinux_options
-from kubelet.pods.spec import known_containers
 
 SETTINGS = Path("/etc/selinux")
 ENFORCE = Path("/sys/fs/selinux/enforce")
@@ -52,7 +52,7 @@ def _users(spec: Mapping[str, Any], volume: str) -> Iterable[Mapping[str, Any]]:
     """The containers that mount a volume."""
     return (
         container
-        for container in known_containers(spec)
+        for container in containers_of(spec)
         if any(mount["name"] == volume for mount in container.get("volumeMounts") or [])
     )
 

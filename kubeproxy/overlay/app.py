@@ -8,7 +8,6 @@ It runs on each node, and on the router for all senders that are no nodes. The e
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import ipaddress
 import logging
 import os
@@ -23,6 +22,7 @@ from componentbase import flags, tasks, version
 from componentbase import log as logs
 from componentbase.backoff import Backoff
 from componentbase.clock import RealClock
+from componentbase.tasks import wait_at_most
 from kubeclient.informer import InformerFactory
 from kubeclient.reload import replaced
 from kubeclient.resources import NODES
@@ -130,9 +130,7 @@ class Controller:
                 except (OSError, TimeoutError) as error:
                     delay = backoff.next()
                     log.error("tunnels not up to date: %s", error, extra={"retry": f"{delay:.1f}s"})
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(delay):
-                        await self._changed.wait()
+                await wait_at_most(delay, self._changed)
 
     async def sync(self) -> None:
         """Compare once, and repair every difference. Raises OSError, TimeoutError."""

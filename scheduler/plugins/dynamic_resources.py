@@ -252,11 +252,8 @@ async def _bind_claim(handle: Handle, pod: PodInfo, reservation: Reservation) ->
     """Write a reservation to its claim. After a conflict, go on with the newest version."""
     claim = reservation.claim
     for _ in range(_WRITE_ATTEMPTS):
-        try:
+        with errors.ignoring(errors.is_conflict):
             return await _write_claim(handle, pod, claim, reservation)
-        except errors.StatusError as error:
-            if not errors.is_conflict(error):
-                raise
         claim = await handle.get(RESOURCECLAIMS, objects.name(claim), pod.namespace)
         _check_decision_holds(claim, reservation.claim)
     raise PluginError(f"claim {objects.key(claim)} is changed by others all the time")

@@ -9,11 +9,12 @@ import numpy as np
 
 from apimachinery import objects as o
 from apimachinery.api import CSINode, PersistentVolume
+from apimachinery.persistentvolumes import class_of
 from scheduler.columns import Columns, Rows
 from scheduler.framework import ClusterEvent, FilterResult
 from scheduler.intree import Disk, driver_of, migrated_disk
 from scheduler.podinfo import PodInfo
-from scheduler.volumes import Volumes, claim_not_found, class_of
+from scheduler.volumes import Volumes, claim_not_found
 
 _REASON = ("node(s) exceed max volume count",)
 

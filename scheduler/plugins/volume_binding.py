@@ -13,8 +13,10 @@ import numpy as np
 
 from apimachinery import errors
 from apimachinery import objects as o
+from apimachinery import persistentvolumes as pv
 from apimachinery.api import PersistentVolume, PersistentVolumeClaim, StorageClass
 from apimachinery.objects import ObjectT
+from apimachinery.persistentvolumes import SELECTED_NODE, class_of, refers_to
 from kubeclient.resources import GVR, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
 from kubeclient.rest import ConnectionFailed
 from scheduler.columns import Columns, Rows
@@ -23,15 +25,7 @@ from scheduler.framework import ClusterEvent, FilterResult, Handle, PluginError,
 from scheduler.labelcolumn import Mask
 from scheduler.plugins import matching
 from scheduler.podinfo import PodInfo
-from scheduler.volumes import (
-    NO_PROVISIONER,
-    SELECTED_NODE,
-    Plan,
-    claim_not_found,
-    class_of,
-    is_bound,
-    refers_to,
-)
+from scheduler.volumes import NO_PROVISIONER, Plan, claim_not_found, is_bound
 
 _MISSING = "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)"
 _CONFLICT = "node(s) didn't match PersistentVolume's node affinity"
@@ -264,22 +258,14 @@ async def _update(handle: Handle, gvr: GVR, obj: ObjectT, change: Callable[[Obje
 def _with_claim(claim: PersistentVolumeClaim, volume: PersistentVolume) -> PersistentVolume:
     if refers_to(volume, claim):
         return volume
-    fields = {field: claim["metadata"][field] for field in ("namespace", "name", "uid", "resourceVersion")}
-    reference = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", **fields}
-    marked = _annotated(volume, "pv.kubernetes.io/bound-by-controller", "yes")
-    return o.edited(marked, spec={**volume["spec"], "claimRef": reference})
+    marked = pv.annotated(volume, **{pv.BOUND_BY_CONTROLLER: "yes"})
+    return o.edited(marked, spec={**volume["spec"], "claimRef": pv.reference_to(claim)})
 
 
 def _with_node(node: str, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
-    return (
-        claim
-        if o.annotations_of(claim).get(SELECTED_NODE) == node
-        else _annotated(claim, SELECTED_NODE, node)
-    )
-
-
-def _annotated(obj: ObjectT, key: str, value: str) -> ObjectT:
-    return o.edited(obj, metadata={**obj["metadata"], "annotations": {**o.annotations_of(obj), key: value}})
+    if o.annotations_of(claim).get(SELECTED_NODE) == node:
+        return claim
+    return pv.annotated(claim, **{SELECTED_NODE: node})
 
 
 def _cached(objects: dict[str, ObjectT], key: str) -> ObjectT:

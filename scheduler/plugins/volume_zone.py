@@ -5,11 +5,12 @@ from __future__ import annotations
 import numpy as np
 
 from apimachinery.api import PersistentVolumeClaim
+from apimachinery.persistentvolumes import class_of
 from scheduler.columns import Columns, Rows
 from scheduler.framework import ClusterEvent, FilterResult, Refusal
 from scheduler.labelcolumn import ABSENT, Mask
 from scheduler.podinfo import PodInfo
-from scheduler.volumes import Volumes, claim_not_found, class_of
+from scheduler.volumes import Volumes, claim_not_found
 
 _REASON = ("node(s) had no available volume zone",)
 # Label -> its stable name; a node may have either.

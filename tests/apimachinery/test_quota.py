@@ -7,6 +7,7 @@ import pytest
 from apimachinery import quota
 from apimachinery.kinds.pod.placement import PREFERRED, REQUIRED
 from apimachinery.objects import Object
+from apimachinery.persistentvolumes import CLASS_ANNOTATION
 from apimachinery.podresources import format_amounts
 
 DELETED = {"deletionTimestamp": "1970-01-01T00:01:00Z"}
@@ -92,7 +93,7 @@ def test_node_ports(spec: Object, ports: str) -> None:
 @pytest.mark.parametrize(("allocated", "counted"), [("1", "2"), ("3", "3")])
 def test_a_claim_counts_with_its_larger_size_for_the_annotated_class(allocated: str, counted: str) -> None:
     claim = {
-        "metadata": {"annotations": {quota.BETA_CLASS: "a"}},
+        "metadata": {"annotations": {CLASS_ANNOTATION: "a"}},
         "spec": {"storageClassName": "b", "resources": {"requests": {"storage": "2"}}},
         "status": {"allocatedResources": {"storage": allocated}},
     }

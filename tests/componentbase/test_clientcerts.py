@@ -24,7 +24,8 @@ from componentbase import clientcerts, tlsutil
 from componentbase.clock import RealClock
 from kubeclient.delegated import Delegated
 from kubelet.config.file import KubeletConfig
-from kubelet.server.auth import Denied, Guard
+from kubelet.server.auth import Guard
+from kubelet.server.refusal import Refused
 
 NO_CLIENT: Any = None
 
@@ -79,7 +80,7 @@ def at_scheduler(der: bytes, ca: Path) -> str | None:
 
 def at_kubelet(der: bytes, ca: Path) -> str | None:
     config = KubeletConfig(client_ca_file=str(ca), authorization_mode="AlwaysAllow", anonymous=True)
-    with contextlib.suppress(Denied):
+    with contextlib.suppress(Refused):
         return asyncio.run(Guard(NO_CLIENT, config, "n", RealClock()).check("GET", "/pods", "", der)).name
     return None
 

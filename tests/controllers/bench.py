@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from functools import partial
 from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock, Mock
@@ -13,6 +14,7 @@ from componentbase import virtualtime
 from controllers.options import Options
 from controllers.replicaset import ReplicaSetController
 from controllers.runtime import Context
+from kubeclient.rest import RestClient
 from kubeclient.store import Store
 from tests.controllers import make
 from tests.controllers.world import Events
@@ -45,6 +47,8 @@ class Bench:
         self.client = AsyncMock(
             **{f"{verb}.return_value": POD for verb in ("get", "create", "update", "patch")}
         )
+        for name in ("delete_object", "update_status"):  # they only call one of the verbs
+            setattr(self.client, name, partial(getattr(RestClient, name), self.client))
         for resource, objects in cached.items():
             for each in objects:
                 self.informers[resource].store.put(each)

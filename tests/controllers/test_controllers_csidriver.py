@@ -12,6 +12,7 @@ import pytest
 
 from apimachinery import errors
 from apimachinery import objects as o
+from apimachinery import persistentvolumes as pv
 from apimachinery.objects import Object
 from componentbase.csi.pb import csi_pb2 as pb
 from componentbase.mountinfo import mounted_below, unmount
@@ -24,7 +25,6 @@ from controllers.csidriver.store import Store
 from controllers.localpath.plan import Settings, volume_name
 from controllers.runtime import Context, TryAgain
 from controllers.volumeprotection import VolumeProtectionController
-from controllers.volumes import model as m
 from controllers.volumes.binder import VolumeBinderController
 from kubeclient import resources as r
 from tests.controllers import make
@@ -181,7 +181,7 @@ def test_an_inline_volume_is_deleted_when_it_is_unpublished(place: Path) -> None
 
 
 def called(**spec: Any) -> Object:
-    notes = {m.STORAGE_PROVISIONER: NAME, m.SELECTED_NODE: "n1"}
+    notes = {pv.STORAGE_PROVISIONER: NAME, pv.SELECTED_NODE: "n1"}
     return claim(**{"storageClassName": "csi", "annotations": notes, **spec})
 
 
@@ -230,7 +230,7 @@ def test_a_volume_comes_grows_and_goes_with_its_claim(tmp_path: Path) -> None:
             assert status["allocatedResourceStatuses"] == {"storage": p.NODE_PENDING}
             assert [each["type"] for each in status["conditions"]] == [p.PENDING]
             assert status["capacity"] == {"storage": "1Mi"}  # until the kubelet has done its part
-            assert m.capacity(api.all(r.PERSISTENTVOLUMES)[0]) == m.size("2Mi")
+            assert pv.capacity(api.all(r.PERSISTENTVOLUMES)[0]) == pv.size("2Mi")
             assert site.world.events.reasons.count("Resizing") == 1
             api.drop(r.PERSISTENTVOLUMECLAIMS, "data", "default")
             await site.world.until(lambda: not api.all(r.PERSISTENTVOLUMES))
@@ -244,7 +244,7 @@ def test_a_full_disk_gives_the_claim_back_to_the_scheduler(tmp_path: Path) -> No
         site = Site(tmp_path)
         site.world.api.put(r.PERSISTENTVOLUMECLAIMS, called(size="1Ei"))
         async with site.running():
-            await site.world.until(lambda: m.SELECTED_NODE not in o.annotations_of(site.claim()))
+            await site.world.until(lambda: pv.SELECTED_NODE not in o.annotations_of(site.claim()))
             assert "ProvisioningFailed" in site.world.events.reasons
 
     run(scenario())
@@ -288,7 +288,7 @@ def test_the_free_storage_of_a_node_is_published_for_each_class(tmp_path: Path) 
         async with site.world.running(published):
             await site.world.until(lambda: api.all(r.CSISTORAGECAPACITIES, "kube-system"))
             (found,) = api.all(r.CSISTORAGECAPACITIES, "kube-system")
-            assert found["storageClassName"] == "csi" and m.size(found["capacity"]) > m.size("0")
+            assert found["storageClassName"] == "csi" and pv.size(found["capacity"]) > pv.size("0")
             assert found["nodeTopology"] == {"matchLabels": {TOPOLOGY: "n1"}}
             api.drop(r.STORAGECLASSES, "csi")
             await site.world.until(lambda: not api.all(r.CSISTORAGECAPACITIES, "kube-system"))
@@ -331,7 +331,7 @@ def test_when_the_resizer_acts(stage: str, allocated: str | None, acts: bool) ->
 # -- single syncs of the provisioner -------------------------------------------------------------------------
 
 CLAIM = make.changed(called(), metadata={"uid": "x"})
-FAR_CLAIM = make.changed(CLAIM, metadata={"annotations": {m.SELECTED_NODE: "n2"}})
+FAR_CLAIM = make.changed(CLAIM, metadata={"annotations": {pv.SELECTED_NODE: "n2"}})
 CREATED = pb.Volume(volume_id="pvc-x", accessible_topology=[HERE])
 RELEASED = make.changed(
     p.new_volume(CLAIM, CLASS, CREATED, SETTINGS),

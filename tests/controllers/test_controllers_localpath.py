@@ -8,13 +8,13 @@ import pytest
 
 from apimachinery import errors
 from apimachinery import objects as o
+from apimachinery import persistentvolumes as pv
 from apimachinery.objects import Object
 from controllers.localpath import plan as p
 from controllers.localpath.controller import LocalPathController
 from controllers.localpath.plan import Settings, Step
 from controllers.runtime import Context, TryAgain
 from controllers.volumeprotection import VolumeProtectionController
-from controllers.volumes import model as m
 from controllers.volumes.binder import VolumeBinderController
 from kubeclient import resources as r
 from tests.controllers import make
@@ -26,7 +26,7 @@ from tests.controllers.world import World
 
 SETTINGS = Settings()
 CLASS = storage_class("local", SETTINGS.provisioner, "WaitForFirstConsumer")
-CALLED = {m.STORAGE_PROVISIONER: SETTINGS.provisioner, m.SELECTED_NODE: "n1"}
+CALLED = {pv.STORAGE_PROVISIONER: SETTINGS.provisioner, pv.SELECTED_NODE: "n1"}
 
 
 def called(**spec: Any) -> Object:
@@ -104,7 +104,7 @@ def test_a_node_that_is_gone_took_the_directory_with_it() -> None:
         ({"accessModes": ["ReadWriteMany"]}, "access mode ReadWriteMany is not supported"),
         ({"selector": {"matchLabels": {"a": "b"}}}, "selector is not supported"),
         ({"dataSource": {"kind": "VolumeSnapshot"}}, "dataSource is not supported"),
-        ({"annotations": {m.SELECTED_NODE: ""}}, "volumeBindingMode must be WaitForFirstConsumer"),
+        ({"annotations": {pv.SELECTED_NODE: ""}}, "volumeBindingMode must be WaitForFirstConsumer"),
     ],
 )
 def test_what_these_volumes_are_not_is_refused_by_name(change: dict[str, Any], why: str) -> None:
@@ -186,7 +186,7 @@ def test_a_volume_comes_grows_and_goes_with_its_claim() -> None:
             found["spec"]["resources"]["requests"]["storage"] = "8Gi"
             api.put(r.PERSISTENTVOLUMECLAIMS, found)
             await world.until(lambda: "VolumeResizeSuccessful" in world.events.reasons, each=disks)
-            assert m.capacity(only_volume(api)) == m.size("8Gi")
+            assert pv.capacity(only_volume(api)) == pv.size("8Gi")
             api.drop(r.PERSISTENTVOLUMECLAIMS, "data", "default")
             await world.until(lambda: not api.all(r.PERSISTENTVOLUMES) and not api.all(r.PODS), each=disks)
             assert disks.there == set()
@@ -258,11 +258,11 @@ def test_a_helper_that_fails_is_replaced_and_the_claim_gets_an_event() -> None:
 def test_a_node_that_vanished_is_taken_out_of_the_claim() -> None:
     async def scenario() -> None:
         world, disks = prepared()
-        world.api.put(r.PERSISTENTVOLUMECLAIMS, called(annotations={m.SELECTED_NODE: "n9"}))
+        world.api.put(r.PERSISTENTVOLUMECLAIMS, called(annotations={pv.SELECTED_NODE: "n9"}))
         async with world.running(*EVERYONE):
             await world.until(lambda: "ProvisioningFailed" in world.events.reasons, each=disks)
             found = world.api.get(r.PERSISTENTVOLUMECLAIMS, "data", "default") or {}
-            assert m.SELECTED_NODE not in o.annotations_of(found)
+            assert pv.SELECTED_NODE not in o.annotations_of(found)
 
     run(scenario())
 
@@ -270,7 +270,7 @@ def test_a_node_that_vanished_is_taken_out_of_the_claim() -> None:
 def test_a_volume_that_is_not_ours_is_left_alone() -> None:
     async def scenario() -> None:
         world, _ = prepared()
-        theirs = made("Released", annotations={m.PROVISIONED_BY: "somebody.else/x"})
+        theirs = made("Released", annotations={pv.PROVISIONED_BY: "somebody.else/x"})
         world.api.put(r.PERSISTENTVOLUMES, theirs)
         async with world.running(provisioner):
             await world.pass_time(10)

@@ -11,11 +11,13 @@ import pytest
 
 from apimachinery import errors
 from apimachinery.objects import Object
+from apimachinery.selectors import from_set
 from controllers import podgc
 from controllers.claims import Claimer
 from controllers.garbage import GarbageCollector
 from controllers.garbage.decision import Delete, Keep, OwnerState, decide
 from controllers.garbage.graph import Graph, Identity, Node
+from kubeclient.informer import Informer
 from kubeclient.resources import CONFIGMAPS, PODS, REPLICASETS
 from tests.controllers import make
 from tests.controllers.conftest import run
@@ -157,17 +159,20 @@ def test_adoption_needs_both_objects_as_they_were(stored: Any, refusal: Any, exp
     client, orphan = AsyncMock(), make.pod("orphan")
     client.get.side_effect, client.patch.side_effect = [stored], [refusal or orphan]
     with pytest.raises(errors.StatusError) if expected is None else contextlib.nullcontext():
-        assert (
-            make.names(asyncio.run(Claimer(client, REPLICASETS, PODS).claim(ADOPTER, bool, [orphan])))
-            == expected
-        )
+        assert make.names(asyncio.run(claimer_of(client, orphan).claim(ADOPTER, from_set({})))) == expected
     assert all("finalizers" not in call.args[2]["metadata"] for call in client.patch.call_args_list)
 
 
 def test_a_terminating_owner_releases_nothing() -> None:
-    claimer, pod = Claimer(client := AsyncMock(), REPLICASETS, PODS), make.pod("p", owner=ADOPTER)
-    assert asyncio.run(claimer.claim(make.deleted(ADOPTER), lambda _: False, [pod])) == []
+    claimer = claimer_of(client := AsyncMock(), make.pod("p", owner=ADOPTER))
+    assert asyncio.run(claimer.claim(make.deleted(ADOPTER), from_set({"matches": "nothing"}))) == []
     assert client.mock_calls == []
+
+
+def claimer_of(client: Any, pod: Any) -> Claimer[Any]:
+    pods: Informer[Any] = Informer(client, PODS)
+    pods.store.put(pod)
+    return Claimer(client, REPLICASETS, pods)
 
 
 def linked(name: str, /, *owners: str, finalizer: str = "", **reference: Any) -> Object:

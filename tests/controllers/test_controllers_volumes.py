@@ -8,9 +8,9 @@ import pytest
 
 from apimachinery import defaultclasses
 from apimachinery import objects as o
+from apimachinery import persistentvolumes as pv
 from apimachinery.objects import Object
 from controllers.mutationcache import MutationCache
-from controllers.volumes import model as m
 from controllers.volumes import plan as p
 from controllers.volumes.binder import VolumeBinderController
 from controllers.volumes.ephemeral import EphemeralVolumeController
@@ -95,7 +95,7 @@ def test_why_a_named_volume_cannot_serve(change: dict[str, Any], why: str) -> No
 # -- plans ---------------------------------------------------------------------------------------------------
 
 OTHER = {"namespace": "default", "name": "other", "uid": "u-other"}
-DONE = {m.BIND_COMPLETED: "yes"}
+DONE = {pv.BIND_COMPLETED: "yes"}
 
 
 @pytest.mark.parametrize(
@@ -113,7 +113,7 @@ DONE = {m.BIND_COMPLETED: "yes"}
         ({"storageClassName": "now"}, [], "Pending", "ExternalProvisioning"),
         ({"storageClassName": "later"}, [], "Pending", "WaitForFirstConsumer"),
         (
-            {"storageClassName": "later", "annotations": {m.SELECTED_NODE: "n1"}},
+            {"storageClassName": "later", "annotations": {pv.SELECTED_NODE: "n1"}},
             [],
             "Pending",
             "ExternalProvisioning",
@@ -156,7 +156,7 @@ def test_what_a_volume_becomes() -> None:
     mine = claim()
     bound = claim(volumeName="v")
     elsewhere = claim(volumeName="w")
-    provisioned = {m.PROVISIONED_BY: "x.dev/y"}
+    provisioned = {pv.PROVISIONED_BY: "x.dev/y"}
     delete = {"persistentVolumeReclaimPolicy": "Delete"}
     assert p.plan_volume(volume("v"), None) == p.VolumePlan("Available")
     assert p.plan_volume(volume("v", claimRef=ref(mine, uid="")), None) == p.VolumePlan(
@@ -182,7 +182,7 @@ def test_what_a_volume_becomes() -> None:
 
 def test_unbinding_takes_back_only_what_the_controller_gave() -> None:
     mine = claim()
-    by_us = volume("v", claimRef=ref(mine), annotations={m.BOUND_BY_CONTROLLER: "yes"})
+    by_us = volume("v", claimRef=ref(mine), annotations={pv.BOUND_BY_CONTROLLER: "yes"})
     assert "claimRef" not in p.unbound(by_us)["spec"]
     by_hand = p.unbound(volume("v", claimRef=ref(mine)))
     assert by_hand["spec"]["claimRef"] == {"namespace": "default", "name": "data"}
@@ -191,13 +191,13 @@ def test_unbinding_takes_back_only_what_the_controller_gave() -> None:
 def test_the_writes_of_a_binding_come_to_an_end() -> None:
     mine, free = claim(), volume("v")
     promised = p.promised(free, mine)
-    assert promised is not None and o.annotations_of(promised)[m.BOUND_BY_CONTROLLER] == "yes"
+    assert promised is not None and o.annotations_of(promised)[pv.BOUND_BY_CONTROLLER] == "yes"
     assert p.promised(promised, mine) is None
     by_hand = p.promised(volume("v", claimRef={"namespace": "default", "name": "data"}), mine)
-    assert by_hand is not None and m.BOUND_BY_CONTROLLER not in o.annotations_of(by_hand)
+    assert by_hand is not None and pv.BOUND_BY_CONTROLLER not in o.annotations_of(by_hand)
     named = p.named(mine, promised)
     assert named is not None and named["spec"]["volumeName"] == "v"
-    assert set(o.annotations_of(named)) == {m.BIND_COMPLETED, m.BOUND_BY_CONTROLLER}
+    assert set(o.annotations_of(named)) == {pv.BIND_COMPLETED, pv.BOUND_BY_CONTROLLER}
     assert p.named(named, promised) is None
     status = p.claim_status(named, "Bound", promised)
     assert status == {"phase": "Bound", "accessModes": [RWO], "capacity": {"storage": "10Gi"}}
@@ -273,14 +273,14 @@ def test_a_provisioner_is_called_and_its_volume_is_bound() -> None:
         mine = api.put(r.PERSISTENTVOLUMECLAIMS, claim(storageClassName="later"))
         async with world.running(VolumeBinderController):
             await world.until(lambda: "WaitForFirstConsumer" in world.events.reasons)
-            api.put(r.PERSISTENTVOLUMECLAIMS, m.annotated(mine, **{m.SELECTED_NODE: "n1"}))
+            api.put(r.PERSISTENTVOLUMECLAIMS, pv.annotated(mine, **{pv.SELECTED_NODE: "n1"}))
 
             def called() -> bool:
                 found = api.get(r.PERSISTENTVOLUMECLAIMS, "data", "default") or {}
-                return o.annotations_of(found).get(m.STORAGE_PROVISIONER) == "x.dev/y"
+                return o.annotations_of(found).get(pv.STORAGE_PROVISIONER) == "x.dev/y"
 
             await world.until(called)
-            notes = {m.PROVISIONED_BY: "x.dev/y"}
+            notes = {pv.PROVISIONED_BY: "x.dev/y"}
             made = volume("pvc-1", phase="", claimRef=ref(mine), storageClassName="later", annotations=notes)
             api.put(r.PERSISTENTVOLUMES, made)
             await world.until(lambda: bound(api) == "pvc-1")
@@ -348,7 +348,7 @@ def test_the_expander_calls_whoever_made_the_volume() -> None:
         mine = claim(size="8Gi", volumeName="v", phase="Bound")
         mine["status"]["capacity"] = {"storage": "5Gi"}
         stored = world.api.put(r.PERSISTENTVOLUMECLAIMS, mine)
-        notes = {m.PROVISIONED_BY: "x.dev/y"}
+        notes = {pv.PROVISIONED_BY: "x.dev/y"}
         world.api.put(r.PERSISTENTVOLUMES, volume("v", claimRef=ref(stored), annotations=notes))
         async with world.running(VolumeExpanderController):
             await world.until(lambda: "ExternalExpanding" in world.events.reasons)
@@ -383,7 +383,7 @@ NAMING = claim(volumeName="v")
     [
         (NAMING, volume("v", "5Gi"), None),
         (NAMING, volume("v", claimRef=ref(NAMING)), None),
-        (claim(volumeName="v", annotations={m.BIND_COMPLETED: "yes"}), volume("v"), None),
+        (claim(volumeName="v", annotations={pv.BIND_COMPLETED: "yes"}), volume("v"), None),
         (NAMING, make.deleted(volume("v")), "VolumeMismatch"),
         (claim(storageClassName=None), make.deleted(volume("v")), "FailedBinding"),
     ],
@@ -399,13 +399,13 @@ def test_a_class_by_annotation_waits_for_its_pods(pods: tuple[str], text: str) -
         storage_class("late", mode="WaitForFirstConsumer", annotations={defaultclasses.DEFAULT_CLASS: "true"})
     )
     plan = p.plan_claim(
-        claim(storageClassName=None, annotations={m.CLASS_ANNOTATION: "late"}), {}, classes, pods
+        claim(storageClassName=None, annotations={pv.CLASS_ANNOTATION: "late"}), {}, classes, pods
     )
     assert plan.note.message == f"waiting for {text} to be scheduled"
 
 
 def test_a_binding_keeps_what_others_have_written() -> None:
-    assert o.annotations_of(p.named(NAMING, volume("v"))) == {m.BIND_COMPLETED: "yes"}
+    assert o.annotations_of(p.named(NAMING, volume("v"))) == {pv.BIND_COMPLETED: "yes"}
     sized = {"status": {"capacity": {"storage": "7Gi"}}}
     assert p.claim_status(sized, "Bound", volume("v"))["capacity"] == {"storage": "7Gi"}
 
@@ -423,7 +423,7 @@ def test_only_a_new_phase_has_a_new_time(phase: str, before: str | None, after: 
     ("spec", "holder", "expected"),
     [
         ({"persistentVolumeReclaimPolicy": "Delete"}, NAMING, ("", True, None)),
-        ({"annotations": {m.PROVISIONED_BY: "x"}}, NAMING, ("", True, None)),
+        ({"annotations": {pv.PROVISIONED_BY: "x"}}, NAMING, ("", True, None)),
         ({"persistentVolumeReclaimPolicy": "Delete", "csi": {}}, None, ("Released", False, None)),
         ({"volumeMode": "Block"}, claim(), ("", False, "VolumeMismatch")),
     ],

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from apimachinery import objects as o
+from apimachinery import persistentvolumes as pv
 from apimachinery.objects import Object
-from controllers.volumes import model as m
 from kubeclient import resources as r
 from tests.controllers import make
 from tests.controllers.memoryapi import MemoryApi
@@ -45,4 +45,4 @@ def bound(api: MemoryApi, name: str = "data") -> str:
     where = str(o.spec(found).get("volumeName") or "")
     held = api.get(r.PERSISTENTVOLUMES, where) or {}
     agree = o.status(found).get("phase") == "Bound" == o.status(held).get("phase")
-    return where if agree and m.refers_to(held, found) else ""
+    return where if agree and pv.refers_to(held, found) else ""

@@ -268,7 +268,7 @@ def test_indexes_follow_changes() -> None:
     assert [key(obj) for obj in store.by_index("app", "x")] == ["a/a", "a/b"]
     store.put(pod("a", app="y"))
     assert [key(obj) for obj in store.by_index("app", "x")] == ["a/b"]
-    assert store.index_values("app") == ["x", "y"]
+    assert [key(obj) for obj in store.by_index("app", "y")] == ["a/a"]
     store.remove("a/b")
     assert store.by_index("app", "x") == []
     with pytest.raises(KeyError):

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
+from kubeclient.delegated import User
 from kubelet.server import app
-from kubelet.server.auth import User
 from tests.kubelet.world import World
 
 

@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
+from apimachinery.persistentvolumes import claim_name
 from apimachinery.volumeprotection import CLAIM_FINALIZER
 from kubelet.objects.payload import VolumeError
 from kubelet.volumes.claims import (
     Backing,
     backing,
     bound_volume,
-    claim_name,
     reachable,
     read_only,
 )

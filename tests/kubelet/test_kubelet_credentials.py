@@ -21,10 +21,11 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from componentbase.clock import RealClock
 from componentbase.http.server import serve
+from componentbase.tasks import until_one_returns
 from kubeclient.transport import Target
 from kubelet import app
 from kubelet.config.certificates import CertificateStore, signing_request, write_kubeconfig
-from kubelet.config.credentials import Credentials, expiry_of, first_of
+from kubelet.config.credentials import Credentials, expiry_of
 from pki.kubeconfig import load
 from tests.kubeclient.loops import eventually
 from tests.kubelet.api import MemoryApi
@@ -176,7 +177,7 @@ def test_the_first_stops_the_others() -> None:
         finally:
             ended.append("long")
 
-    asyncio.run(asyncio.wait_for(first_of(long(), asyncio.sleep(0)), 5))
+    asyncio.run(asyncio.wait_for(until_one_returns(long(), asyncio.sleep(0)), 5))
     assert ended == ["long"]
 
 

@@ -11,7 +11,8 @@ from urllib.parse import parse_qs
 import pytest
 
 from kubelet.server import nodelogs
-from kubelet.server.nodelogs import BadQuery, Query, parse_query
+from kubelet.server.nodelogs import Query, parse_query
+from kubelet.server.refusal import Refused
 from tests.kubelet.serverclient import ask
 from tests.kubelet.world import World
 
@@ -81,7 +82,7 @@ def test_logs_of_services_that_write_files(directory: Path, text: str, expected:
     ],
 )
 def test_what_makes_no_sense_is_refused(text: str, status: int) -> None:
-    with pytest.raises(BadQuery) as refused:
+    with pytest.raises(Refused) as refused:
         query(text)
     assert refused.value.status == status
     assert query("") is None

@@ -20,13 +20,15 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from componentbase import tlsutil
 from componentbase.virtualtime import VirtualClock
 from kubeclient import transport
+from kubeclient.delegated import User
 from kubeclient.resources import GVR
 from kubeclient.rest import ConnectionFailed
 from kubelet.config.file import KubeletConfig
 from kubelet.server import app
-from kubelet.server.auth import Denied, Guard, User
+from kubelet.server.auth import Guard
 from kubelet.server.nocertificate import refuse_handshakes
-from kubelet.server.upgrade import Refused, wanted_pipes
+from kubelet.server.refusal import Refused
+from kubelet.server.upgrade import wanted_pipes
 from pki import kubeconfig
 from pki.ca import Authority, certificate_pem, key_pem
 from pki.profile import Profile, Usage
@@ -67,7 +69,7 @@ def check(made: Guard, path: str = "/exec/ns/p/c", token: str = "", method: str 
 
 def test_without_credentials_nobody_is_let_in() -> None:
     reviewer = Reviewer()
-    with pytest.raises(Denied) as caught:
+    with pytest.raises(Refused) as caught:
         check(guard(reviewer))
     assert caught.value.status == 401
     assert reviewer.asked == []
@@ -75,7 +77,7 @@ def test_without_credentials_nobody_is_let_in() -> None:
 
 def test_a_token_is_reviewed_and_its_user_authorized() -> None:
     reviewer = Reviewer({"t": {"username": "ann", "groups": ["g"]}}, {("ann", "proxy")})
-    assert check(guard(reviewer), token="t") == User("ann", "", ("g",))
+    assert check(guard(reviewer), token="t") == User("ann", ("g",))
     attributes = reviewer.asked[1]["spec"]["resourceAttributes"]
     assert attributes == {
         "verb": "create",
@@ -100,7 +102,7 @@ def test_a_token_is_reviewed_and_its_user_authorized() -> None:
 def test_paths_need_their_subresource(path: str, subresource: str) -> None:
     reviewer = Reviewer({"t": {"username": "ann"}}, {("ann", subresource)})
     check(guard(reviewer), path, "t", "GET")
-    with pytest.raises(Denied) as caught:
+    with pytest.raises(Refused) as caught:
         check(guard(Reviewer({"t": {"username": "ann"}})), path, "t", "GET")
     assert caught.value.status == 403
 
@@ -115,7 +117,7 @@ def test_decisions_are_remembered_for_their_time_and_refusals_shorter() -> None:
     clock.advance(299)
     check(made, token="t")
     clock.advance(2)
-    with pytest.raises(Denied):
+    with pytest.raises(Refused):
         check(made, token="t")
     reviewer.allowed.add(("ann", "proxy"))
     clock.advance(31)
@@ -123,7 +125,7 @@ def test_decisions_are_remembered_for_their_time_and_refusals_shorter() -> None:
 
 
 def test_an_apiserver_that_cannot_be_reached_means_no() -> None:
-    with pytest.raises(Denied) as caught:
+    with pytest.raises(Refused) as caught:
         check(guard(Reviewer(down=True)), token="t")
     assert caught.value.status == 500
 

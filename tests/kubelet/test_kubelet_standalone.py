@@ -14,7 +14,8 @@ from componentbase.virtualtime import VirtualClock
 from kubelet import app
 from kubelet.config import flags
 from kubelet.config.file import GROUP_VERSION, ConfigurationError, KubeletConfig
-from kubelet.server.auth import Denied, Guard
+from kubelet.server.auth import Guard
+from kubelet.server.refusal import Refused
 from kubelet.standalone import client_without_server
 from tests.kubelet.staticpods import MANIFEST, write
 from tests.kubelet.world import NODE, World
@@ -125,7 +126,7 @@ def test_the_log_names_the_remedy_for_a_refused_request(
 ) -> None:
     guard = Guard(client_without_server(), config, "n", VirtualClock(), standalone=True)
     for _ in range(2):
-        with pytest.raises(Denied) as denied:
+        with pytest.raises(Refused) as denied:
             asyncio.run(guard.check("GET", "/pods", "", None))
         assert denied.value.status == status
     (line,) = (each.message for each in caplog.records if each.levelname == "WARNING")

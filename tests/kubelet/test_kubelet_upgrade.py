@@ -21,8 +21,9 @@ from componentbase.streams.session import Session
 from componentbase.streams.websocket import Channels, WebSocket, client_headers
 from kubelet.cri.interface import Runtime
 from kubelet.server.app import parse_request
+from kubelet.server.refusal import Refused
 from kubelet.server.remotecommand import SPDY_PROTOCOL, accept_streams
-from kubelet.server.upgrade import Refused, Streams
+from kubelet.server.upgrade import Streams
 from tests.support.ports import free_port
 
 HEAD = b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: SPDY/3.1\r\n\r\n"

@@ -11,6 +11,8 @@ import pytest
 
 from apimachinery.nodeaffinity import pod_matches_node
 from apimachinery.objects import Object
+from apimachinery.persistentvolumes import claim_name
+from apimachinery.podresources import containers_of
 from kubelet.cri.fake import ABLE
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.linux import cgroups
@@ -49,7 +51,7 @@ def admit(pod: Object) -> None:
 def configure(pod: Object) -> None:
     volumes = pod["spec"].get("volumes") or ()
     for volume in volumes:
-        claims.claim_name(pod, volume)
+        claim_name(pod, volume)
         spec.mount_points_in(pod["spec"], volume["name"])
         if any(kind in volume for kind in payload.CONTENT_KINDS):
             with contextlib.suppress(payload.VolumeError, ConfigError):
@@ -62,7 +64,7 @@ def configure(pod: Object) -> None:
         {},
         claims.read_only(pod["spec"]),
     )
-    for each in spec.known_containers(pod["spec"]):
+    for each in containers_of(pod["spec"]):
         with contextlib.suppress(ConfigError):
             paths = mounts(each, given, {"a": "b"}, lambda volume, *_: volume)
             config.container_config(pod, each, attempt=0, env={}, mounts=paths, image=pb.Image(), node=NODE)
@@ -71,7 +73,7 @@ def configure(pod: Object) -> None:
 
 
 def plan(pod: Any) -> None:
-    names = [each["name"] for each in spec.known_containers(pod["spec"])]
+    names = [each["name"] for each in containers_of(pod["spec"])]
     states = [view(sandbox(), *(seen(name, state, code=1) for name in names)) for state in (RUNNING, EXITED)]
     for state in (view(), view(sandbox()), *states):
         compute_pod_actions(pod, mark_for_restart(pod["spec"], state), now=NOW, backoffs={}, probed={})

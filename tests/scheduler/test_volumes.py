@@ -11,13 +11,14 @@ import pytest
 
 from apimachinery import errors
 from apimachinery.objects import Object
+from apimachinery.persistentvolumes import BIND_COMPLETED, SELECTED_NODE
 from scheduler.columns import Columns
 from scheduler.config import API_VERSION, default_profile, parse
 from scheduler.core import decide
 from scheduler.framework import Decision, PluginError
 from scheduler.plugins.volume_binding import VolumeBinding
 from scheduler.podinfo import PodInfo, compile_pod
-from scheduler.volumes import BIND_COMPLETED, SELECTED_NODE, Plan, compile_capacity
+from scheduler.volumes import Plan, compile_capacity
 from tests.scheduler.objects import node, pod
 from tests.scheduler.volumes import claim, storage_class
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from apimachinery.objects import Object
-from scheduler.volumes import BIND_COMPLETED
+from apimachinery.persistentvolumes import BIND_COMPLETED
 
 
 def claim(name: str = "data", *, volume: str = "", cls: str = "late", mode: str = "ReadWriteOnce") -> Object:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 from apimachinery import podresources
 from apimachinery.api import (
@@ -24,7 +24,7 @@ from apimachinery.kinds.pod.context import CONTAINER_LISTS
 from apimachinery.kinds.pod.handlers import PROBES
 from apimachinery.kinds.pod.placement import PREFERRED
 from apimachinery.objects import AnyObject, Object
-from apimachinery.podresources import HUGE_PAGES, supported_for_pods
+from apimachinery.podresources import HUGE_PAGES, containers_of, supported_for_pods
 
 CONFIG_MODE = 0o644
 TOKEN_SECONDS = 3600
@@ -75,13 +75,6 @@ def drop_removed_annotations(metadata: ObjectMeta) -> None:
         annotations.pop(key, None)
     if not annotations:
         del metadata["annotations"]
-
-
-def containers_of(spec: PodSpec) -> Iterator[Container]:
-    """Init containers, then containers, then ephemeral ones."""
-    yield from spec.get("initContainers") or ()
-    yield from spec.get("containers") or ()
-    yield from spec.get("ephemeralContainers") or ()
 
 
 def default_pod_spec(spec: PodSpec) -> None:

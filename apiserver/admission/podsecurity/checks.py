@@ -6,10 +6,11 @@ then those of `restricted`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from apimachinery.field import quote
+from apimachinery.podresources import containers_of
 
 Object = Mapping[str, Any]
 Run = Callable[[Object, Object], str]  # pod metadata and spec
@@ -31,11 +32,6 @@ class Check(NamedTuple):
 # -- shared helpers -----------------------------------------------------------------------------------------
 
 
-def containers(spec: Object) -> Iterator[Mapping[str, Any]]:
-    for name in ("initContainers", "containers", "ephemeralContainers"):
-        yield from spec.get(name) or ()
-
-
 def security(owner: Object) -> Mapping[str, Any]:
     return owner.get("securityContext") or {}
 
@@ -46,7 +42,7 @@ def names(found: Sequence[str], noun: str = "container") -> str:
 
 
 def those(spec: Object, wrong: Callable[[Object], object]) -> list[str]:
-    return [item.get("name", "") for item in containers(spec) if wrong(item)]
+    return [item.get("name", "") for item in containers_of(spec) if wrong(item)]
 
 
 def about(found: Sequence[str], what: str) -> str:
@@ -152,7 +148,7 @@ def _host_ports(_: Object, spec: Object) -> str:
         return [str(port["hostPort"]) for port in item.get("ports") or () if port.get("hostPort")]
 
     found = those(spec, ports)
-    used = sorted({port for item in containers(spec) for port in ports(item)})  # as texts, like Kubernetes
+    used = sorted({port for item in containers_of(spec) for port in ports(item)})  # as texts, like Kubernetes
     return about(found, f"{uses(found)} {plural('hostPort', used)} {', '.join(used)}")
 
 
@@ -165,7 +161,7 @@ def _capabilities(_: Object, spec: Object) -> str:
 
 
 def _forbidden_capabilities(spec: Object, allowed: frozenset[str]) -> str:
-    wrong = [name for item in containers(spec) for name in _added(item) if name not in allowed]
+    wrong = [name for item in containers_of(spec) for name in _added(item) if name not in allowed]
     found = those(spec, lambda item: any(name not in allowed for name in _added(item)))
     return about(found, f"must not include {values(wrong)} in securityContext.capabilities.add")
 
@@ -177,7 +173,7 @@ def _bad_profile(owner: Object, field: str) -> str:
 
 
 def _bad_profiles(spec: Object, field: str) -> list[str]:
-    return sorted({_bad_profile(owner, field) for owner in (spec, *containers(spec))} - {""})
+    return sorted({_bad_profile(owner, field) for owner in (spec, *containers_of(spec))} - {""})
 
 
 def _apparmor_annotations(metadata: Object) -> list[str]:
@@ -219,7 +215,7 @@ def _selinux(allowed: tuple[str, ...]) -> Run:
     def run(_: Object, spec: Object) -> str:
         if not (found := setters(spec, wrong)):
             return ""
-        given = [options(owner) for owner in (spec, *containers(spec))]
+        given = [options(owner) for owner in (spec, *containers_of(spec))]
         types = sorted({each.get("type", "") for each in given}.difference(allowed))
         parts = [f"{plural('type', types)} {values(types)}"] if types else []
         parts += [
@@ -236,7 +232,7 @@ def _proc_mount(_: Object, spec: Object) -> str:
         return "" if given == "Default" else str(given)
 
     found = those(spec, lambda item: bool(wrong(item)))
-    bad = values([wrong(item) for item in containers(spec) if wrong(item)])
+    bad = values([wrong(item) for item in containers_of(spec) if wrong(item)])
     return about(found, f"must not set securityContext.procMount to {bad}")
 
 
@@ -244,7 +240,7 @@ def _seccomp_annotations(metadata: Object, spec: Object) -> str:
     annotations = metadata.get("annotations") or {}
     found = sorted(
         f"{key}={quote(annotations[key])}"
-        for key in (SECCOMP_POD, *(SECCOMP + item.get("name", "") for item in containers(spec)))
+        for key in (SECCOMP_POD, *(SECCOMP + item.get("name", "") for item in containers_of(spec)))
         if annotations.get(key, "runtime/default") not in ("runtime/default", "docker/default")
         and not annotations[key].startswith("localhost/")
     )
@@ -280,7 +276,7 @@ def _probe_hosts(_: Object, spec: Object) -> str:
         return [action["host"] for action in actions if action.get("host")]
 
     found = those(spec, lambda item: bool(hosts(item)))
-    bad = [host for item in containers(spec) for host in hosts(item)]
+    bad = [host for item in containers_of(spec) for host in hosts(item)]
     return about(sorted(found), f"{uses(found)} probe or lifecycle {plural('host', set(bad))} {values(bad)}")
 
 

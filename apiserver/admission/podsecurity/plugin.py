@@ -11,10 +11,10 @@ from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.field import quote
 from apimachinery.objects import Object
+from apimachinery.podresources import containers_of
 from apiserver.admission.base import Plugin, forbid
 from apiserver.admission.configuration import Section
 from apiserver.admission.podsecurity import metrics
-from apiserver.admission.podsecurity.checks import containers
 from apiserver.admission.podsecurity.configuration import read_defaults
 from apiserver.admission.podsecurity.policy import (
     NO_DEFAULTS,
@@ -177,7 +177,7 @@ def _has_new_image(new: Object, old: Object) -> bool:
     """True if an update adds a container or changes an image. Other updates are not checked again."""
 
     def images(pod: Object) -> set[tuple[str, str]]:
-        return {(item.get("name", ""), item.get("image", "")) for item in containers(pod["spec"])}
+        return {(item.get("name", ""), item.get("image", "")) for item in containers_of(pod["spec"])}
 
     return not images(new) <= images(old)
 

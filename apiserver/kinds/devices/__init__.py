@@ -49,7 +49,6 @@ KINDS = (
         strategy=Strategy(
             default=claims.default_claim,
             prepare_create=common.drop_status,
-            prepare_update=common.keep_status,
             validate=claims.validate_claim,
             validate_update=claims.validate_update,
             status_prepare_update=claimstatus.prepare,

@@ -24,7 +24,6 @@ _MAX_LENGTHS = {"interfaceName": 256, "hardwareAddress": 128}
 
 def prepare(new: Object, old: Object) -> None:
     """Only the status changes. A report goes with its device, because whoever deallocates may not know it."""
-    common.keep_spec(new, old)
     freed = _allocated_devices(old) - _allocated_devices(new)
     if freed and status_of(new).get("devices"):
         reports = new["status"].pop("devices")

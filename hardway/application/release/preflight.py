@@ -6,10 +6,10 @@ import itertools
 from collections.abc import Sequence
 from typing import Any
 
-from apimachinery import defaultclasses
+from apimachinery import defaultclasses, persistentvolumes
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from controllers.volumes import matching, model
+from controllers.volumes import matching
 from hardway.application.inputs.manifests import Manifest
 from hardway.chaos.objects import claims, references
 from hardway.chaos.running.maintenance import api, workloads
@@ -98,7 +98,7 @@ async def _refuse_bindings(
 
 def could_bind(obj: Object, volume: Any, default_classes: set[str]) -> bool:
     """Return True if any of the object's claims could bind to this PersistentVolume."""
-    if holder := model.claim_ref(volume):
+    if holder := persistentvolumes.claim_ref(volume):
         # If the claimRef has a UID, the volume is Bound or Released, so no new claim can bind to it.
         if holder.get("uid") or holder.get("namespace") != o.namespace(obj):
             return False

@@ -6,12 +6,11 @@ import math
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from apimachinery import defaultclasses
+from apimachinery import defaultclasses, persistentvolumes
 from apimachinery import objects as o
 from apimachinery.ipfamilies import IPV4, IPV6
 from apimachinery.objects import Object
 from apimachinery.userfiles.nodes import Node
-from controllers.volumes import model
 from hardway.application.inputs.manifests import Application, Manifest, drop_cluster_ip
 from hardway.application.inputs.subject import Subject
 from hardway.chaos.checks.observed import Observed, Remark
@@ -76,7 +75,9 @@ class StandIns:
         """Yield each StorageClass that the claims use but no manifest defines, including the default."""
         objects = [manifest.obj for manifest in (*subject.manifests, *subject.stand_ins)]
         wanted = {
-            model.class_of(claim) or DEFAULT_CLASS for obj in objects for claim in claims.requested_by(obj)
+            persistentvolumes.class_of(claim) or DEFAULT_CLASS
+            for obj in objects
+            for claim in claims.requested_by(obj)
         }
         present = {o.name(obj) for obj in objects if workloads.is_a(obj, r.STORAGECLASSES)}
         for name in sorted(wanted - present):

@@ -13,6 +13,7 @@ from typing import Any, ClassVar
 from apimachinery import objects as o
 from apimachinery.api import PersistentVolume, PersistentVolumeClaim, VolumeAttachment
 from apimachinery.objects import AnyObject, Object
+from apimachinery.persistentvolumes import SELECTED_NODE
 from componentbase.csi.client import DriverFailure, invoke
 from componentbase.csi.pb import csi_pb2 as pb
 from componentbase.csi.pb import csi_pb2_grpc as stubs
@@ -20,7 +21,6 @@ from controllers.csidriver.provisioner import TIMEOUT, ProvisionerController
 from controllers.csidriver.resizer import ResizerController
 from controllers.localpath.plan import Settings
 from controllers.runtime import Context, Controller, Runnable, TryAgain, ignore_not_found
-from controllers.volumes.model import SELECTED_NODE
 from hardway.simulation.storage.disks import Mode
 from hardway.simulation.storage.driver import ATTACH, DETACH, SimulatedDriver
 from hardway.simulation.storage.objects import ATTACHER_FINALIZER, DRIVER

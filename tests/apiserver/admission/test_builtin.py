@@ -14,6 +14,7 @@ from apimachinery import defaultclasses, errors
 from apimachinery import objects as o
 from apimachinery.kinds.pod.annotations import MIRROR
 from apimachinery.objects import Object
+from apimachinery.persistentvolumes import CLASS_ANNOTATION
 from apimachinery.scheme import Scheme
 from apiserver.admission import certificates, devices, optional, pods, resize, serviceaccount, storage
 from apiserver.admission.base import Plugin
@@ -117,7 +118,7 @@ def noted(key: str, value: str = "", **fields: Any) -> Object:
 
 
 def sized(size: str, phase: str = "Bound", **fields: Any) -> Object:
-    return noted(storage.BETA_CLASS, "grows", resources={"requests": {"storage": size}}, **fields) | {
+    return noted(CLASS_ANNOTATION, "grows", resources={"requests": {"storage": size}}, **fields) | {
         "status": {"phase": phase}
     }
 
@@ -190,7 +191,7 @@ QUIET = {"serviceAccountName": "quiet", "containers": [{}]}
         (ServiceAccount, "pods", noted(MIRROR, volumes=TOKEN), "spec.serviceAccountName", None),
         (storage.DefaultStorageClass, CLAIMS, spec(), "spec.storageClassName", "grows"),
         (storage.DefaultStorageClass, CLAIMS, spec(storageClassName=""), "spec.storageClassName", ""),
-        (storage.DefaultStorageClass, CLAIMS, noted(storage.BETA_CLASS), "spec", {}),
+        (storage.DefaultStorageClass, CLAIMS, noted(CLASS_ANNOTATION), "spec", {}),
         (
             storage.DefaultIngressClass,
             "ingresses",

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from apimachinery.errors import Cause
+from apimachinery.kinds.common import restore
 from apimachinery.meta import validate_object_meta
 from apimachinery.schema.decode import decode
 from apimachinery.scheme import Kind
@@ -47,8 +48,15 @@ def causes(kind: Kind, obj: dict[str, Any]) -> list[str]:
 def update_causes(kind: Kind, new: dict[str, Any], old: dict[str, Any]) -> list[str]:
     stored, fresh = accepted(kind, old), decode(kind, copy.deepcopy(new))[0]
     kind.strategy.default(fresh)
-    kind.strategy.prepare_update(fresh, stored)
+    prepare_update(kind, fresh, stored)
     return [f"{cause.field}: {cause.message}" for cause in kind.strategy.update_causes(fresh, stored)]
+
+
+def prepare_update(kind: Kind, new: dict[str, Any], old: dict[str, Any], *, status: bool = False) -> None:
+    """The kind's own step, after the registry has kept the part that the request cannot write."""
+    if "status" in kind.subresources:
+        restore(new, old, "spec" if status else "status")
+    kind.strategy.rules_for("status" if status else "").prepare(new, old)
 
 
 _REASON = "FieldValue"
@@ -64,10 +72,9 @@ def wrong_update(kind: Kind, new: dict[str, Any], old: dict[str, Any], *, status
     """The invalid fields of an update, or of an update of the status."""
     stored, fresh = accepted(kind, old), decode(kind, copy.deepcopy(new))[0]
     kind.strategy.default(fresh)
+    prepare_update(kind, fresh, stored, status=status)
     if status:
-        kind.strategy.status_prepare_update(fresh, stored)
         return _named(kind.strategy.status_validate_update(fresh, stored))
-    kind.strategy.prepare_update(fresh, stored)
     return _named(kind.strategy.update_causes(fresh, stored))
 
 

@@ -12,6 +12,9 @@ from apimachinery.schema.decode import decode, definition_of
 from apimachinery.scheme import Kind
 from apimachinery.table import Since
 from apiserver.kinds import SCHEME
+from apiserver.registry import kindrules
+from apiserver.registry.call import Call
+from apiserver.request.user import LOOPBACK
 from tests.apiserver.kinds.helpers import accepted, cells, kind_of, made
 
 KINDS = list(SCHEME)
@@ -155,10 +158,10 @@ def test_updates_keep_the_status_and_status_updates_the_spec(kind: Kind) -> None
         status = {"currentReplicas": 1, "desiredReplicas": 2}
     old = {**accepted(kind, made(kind)), "status": copy.deepcopy(status)}
     new = {**copy.deepcopy(old), "status": {"phase": "New"}}
-    kind.strategy.prepare_update(new, old)
+    kindrules.prepare_update(Call("update", kind, "", "", LOOPBACK), new, old, 0.0)
     assert new["status"] == status
     touched = {**copy.deepcopy(old), "spec": {"touched": True}}
-    kind.strategy.status_prepare_update(touched, old)
+    kindrules.prepare_update(Call("update", kind, "", "", LOOPBACK, "status"), touched, old, 0.0)
     assert touched.get("spec") == old.get("spec")
 
 

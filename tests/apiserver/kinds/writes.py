@@ -8,7 +8,7 @@ from apimachinery.kinds.common import restore
 from apimachinery.objects import Object
 from apimachinery.schema.decode import decode
 from apiserver.kinds import SCHEME
-from tests.apiserver.kinds.helpers import accepted
+from tests.apiserver.kinds.helpers import accepted, prepare_update
 
 _KINDS = {(kind.api_version, kind.kind): kind for kind in SCHEME}
 
@@ -31,7 +31,7 @@ def write(new: Object, old: Object | None = None, *, status: bool = False) -> tu
         strategy.default(result)
         for name in strategy.status_keeps_metadata if status else ():
             restore(result["metadata"], stored["metadata"], name)
-        (strategy.status_prepare_update if status else strategy.prepare_update)(result, stored)
+        prepare_update(kind, result, stored, status=status)
         causes = (strategy.status_validate_update if status else strategy.update_causes)(result, stored)
     return result, sorted({f"{cause.field} {cause.reason.removeprefix('FieldValue')}" for cause in causes})
 

@@ -9,10 +9,10 @@ import grpc
 import pytest
 
 from apimachinery import objects as o
+from apimachinery.persistentvolumes import SELECTED_NODE
 from componentbase import tasks, virtualtime
 from componentbase.csi.pb import csi_pb2 as pb
 from controllers.options import Options
-from controllers.volumes.model import SELECTED_NODE
 from hardway.simulation.storage import objects, services, sidecars
 from hardway.simulation.storage.disks import Mode
 from hardway.simulation.storage.driver import ATTACH, DETACH, Failure, SimulatedDriver, make_call

@@ -17,6 +17,13 @@ SELECTED_NODE = "volume.kubernetes.io/selected-node"
 CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
 
 
+def claim_name(pod: AnyObject, volume: AnyObject) -> str:
+    """The name of the claim behind a pod's volume, or "". That of an ephemeral volume is `<pod>-<volume>`."""
+    if volume.get("ephemeral") is not None:
+        return f"{o.name(pod)}-{volume['name']}"
+    return str(o.dig(volume, "persistentVolumeClaim", "claimName") or "")
+
+
 def class_of(claim_or_volume: AnyObject) -> str:
     """The storage class by name; "" for none."""
     annotated = o.annotations_of(claim_or_volume).get(CLASS_ANNOTATION)
@@ -28,7 +35,7 @@ def attributes_of(claim_or_volume: AnyObject) -> str:
     return str(o.spec(claim_or_volume).get("volumeAttributesClassName") or "")
 
 
-def wants_default_class(claim: PersistentVolumeClaim) -> bool:
+def wants_default_class(claim: AnyObject) -> bool:
     """True if the claim names no class at all. An empty name "" means that it wants none (KEP-3333)."""
     return CLASS_ANNOTATION not in o.annotations_of(claim) and o.spec(claim).get("storageClassName") is None
 
@@ -41,7 +48,7 @@ def size(text: object) -> Quantity:
     return quantity.parse(str(text))
 
 
-def requested(claim: PersistentVolumeClaim) -> Quantity:
+def requested(claim: AnyObject) -> Quantity:
     return size(((o.spec(claim).get("resources") or {}).get("requests") or {}).get("storage", "0"))
 
 
@@ -79,4 +86,9 @@ def reference_to(claim: PersistentVolumeClaim) -> ObjectReference:
 
 def annotated(obj: ObjectT, **notes: str) -> ObjectT:
     """A copy of the object with the annotations `notes` added."""
-    return o.edited(obj, metadata={**o.meta(obj), "annotations": {**o.annotations_of(obj), **notes}})
+    return o.with_metadata(obj, annotations={**o.annotations_of(obj), **notes})
+
+
+def without_selected_node(claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
+    notes = {name: value for name, value in o.annotations_of(claim).items() if name != SELECTED_NODE}
+    return o.with_metadata(claim, annotations=notes)
