@@ -49,6 +49,14 @@ def user_or_group(path: str, value: int | None) -> Iterator[Cause]:
         yield field.invalid(path, value, between(0, INT32_MAX))
 
 
+def token_seconds(path: str, value: int) -> Iterator[Cause]:
+    """The lifetime of a service account token."""
+    if value < 600:
+        yield field.invalid(path, value, "may not specify a duration less than 10 minutes")
+    if value > 1 << 32:
+        yield field.invalid(path, value, "may not specify a duration larger than 2^32 seconds")
+
+
 def positive(path: str, value: int | None) -> Iterator[Cause]:
     if value is not None and value <= 0:
         yield field.invalid(path, value, "must be greater than zero")

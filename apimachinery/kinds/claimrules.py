@@ -22,25 +22,23 @@ _TEMPLATE_FIELDS = frozenset({"annotations", "labels"})
 
 def validate_claim_spec(spec: PersistentVolumeClaimSpec, path: str) -> Iterator[Cause]:
     """Upstream: `ValidatePersistentVolumeClaimSpec`."""
-    yield from _access_modes(spec.get("accessModes") or (), f"{path}.accessModes")
+    modes = spec.get("accessModes") or ()
+    yield from validate_access_modes(modes, f"{path}.accessModes", "at least 1 access mode is required")
     if (selector := spec.get("selector")) is not None:
         yield from selectors.validate_label_selector(selector, f"{path}.selector")
     yield from _storage(spec, f"{path}.resources[storage]")
     for name in ("storageClassName", "volumeAttributesClassName"):
         if value := common.dig(spec, name):
             yield from common.subdomain(f"{path}.{name}", value)
-    mode = spec.get("volumeMode")
-    if mode is not None and mode not in VOLUME_MODES:
-        yield field.not_supported(f"{path}.volumeMode", mode, VOLUME_MODES)
+    yield from checks.supported(f"{path}.volumeMode", spec.get("volumeMode"), VOLUME_MODES)
     yield from _data_sources(spec, path)
 
 
-def _access_modes(modes: Sequence[str], path: str) -> Iterator[Cause]:
+def validate_access_modes(modes: Sequence[str], path: str, if_missing: str = "") -> Iterator[Cause]:
     if not modes:
-        yield field.required(path, "at least 1 access mode is required")
+        yield field.required(path, if_missing)
     for mode in modes:
-        if mode not in ACCESS_MODES:
-            yield field.not_supported(path, mode, ACCESS_MODES)
+        yield from checks.supported(path, mode, ACCESS_MODES)
     if "ReadWriteOncePod" in modes and set(modes) != {"ReadWriteOncePod"}:
         yield field.forbidden(path, "may not use ReadWriteOncePod with other access modes")
 

@@ -88,9 +88,7 @@ def _scaling(rules: HPAScalingRules, path: str) -> Iterator[Cause]:
         yield field.invalid(here, window, "must be greater than or equal to zero")
     elif window is not None and window > _LONGEST_WINDOW:
         yield field.invalid(here, window, f"must be less than or equal to {_LONGEST_WINDOW}")
-    selection = rules.get("selectPolicy")
-    if selection is not None and selection not in _SELECTIONS:
-        yield field.not_supported(f"{path}.selectPolicy", selection, _SELECTIONS)
+    yield from checks.supported(f"{path}.selectPolicy", rules.get("selectPolicy"), _SELECTIONS)
     policies = rules.get("policies") or ()
     if not policies:
         yield field.required(f"{path}.policies", "must specify at least one Policy")

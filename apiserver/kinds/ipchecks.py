@@ -11,12 +11,12 @@ from collections.abc import Collection, Iterator
 
 from apimachinery import field
 from apimachinery.errors import Cause
+from apimachinery.kinds.checks import IP_TEXT
 from componentbase import features
 
 Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
-_NO_IP = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
 _NO_CIDR = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
 _UNSPECIFIED = "may not be unspecified ({})"
 _LOOPBACK = "may not be in the loopback range (127.0.0.0/8, ::1/128)"
@@ -75,7 +75,7 @@ def ip(path: str, value: str, known: Collection[str] = ()) -> Iterator[Cause]:
 def _strict_ip(path: str, value: str) -> Iterator[Cause]:
     address = parse_ip(value)
     if address is None:
-        yield field.invalid(path, value, _NO_IP)
+        yield field.invalid(path, value, IP_TEXT)
     elif not _is_exact(value):
         yield field.invalid(path, value, "must not have leading 0s")
     elif ":" in value and address.version == 4:

@@ -124,10 +124,7 @@ def _taint(taint: Mapping[str, str], path: str) -> Iterator[Cause]:
     value, effect = taint.get("value") or "", taint.get("effect") or ""
     if problems := meta.label_value(value):
         yield field.invalid(f"{path}.value", value, ";".join(problems))
-    if not effect:
-        yield field.required(f"{path}.effect")
-    elif effect not in EFFECTS:
-        yield field.not_supported(f"{path}.effect", effect, EFFECTS)
+    yield from common.one_of(f"{path}.effect", effect, EFFECTS)
 
 
 def _resources(node: Object) -> Iterator[Cause]:

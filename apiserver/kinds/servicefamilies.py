@@ -12,6 +12,7 @@ from typing import Literal
 from apimachinery import field
 from apimachinery.api import ServiceSpec
 from apimachinery.errors import Cause
+from apimachinery.kinds import checks
 from apiserver.kinds import ipchecks
 
 FAMILIES = ("IPv4", "IPv6")
@@ -176,9 +177,7 @@ def validate(spec: ServiceSpec, stored: Sequence[str] = ()) -> Iterator[Cause]:
             yield field.not_supported(f"spec.ipFamilies[{at}]", family, FAMILIES)
         if at in duplicates:
             yield field.duplicate(f"spec.ipFamilies[{at}]", family)
-    policy = spec.get("ipFamilyPolicy")
-    if policy is not None and policy not in POLICIES:
-        yield field.not_supported("spec.ipFamilyPolicy", policy, POLICIES)
+    yield from checks.supported("spec.ipFamilyPolicy", spec.get("ipFamilyPolicy"), POLICIES)
     yield from _addresses(addresses, families, stored)
 
 

@@ -13,7 +13,7 @@ from apimachinery import field, meta
 from apimachinery import objects as o
 from apimachinery.api import Service, ServiceSpec
 from apimachinery.errors import Cause
-from apimachinery.kinds import common
+from apimachinery.kinds import checks, common
 from apimachinery.kinds.checks import PROTOCOLS, port_or_name
 from apimachinery.kinds.common import spec_of
 from apimachinery.objects import AnyObject
@@ -221,9 +221,7 @@ def _traffic(spec: ServiceSpec) -> Iterator[Cause]:
         yield field.required("spec.internalTrafficPolicy")
     elif internal is not None and internal not in POLICIES:
         yield field.not_supported("spec.internalTrafficPolicy", internal, POLICIES)
-    distribution = spec.get("trafficDistribution")
-    if distribution is not None and distribution not in DISTRIBUTIONS:
-        yield field.not_supported("spec.trafficDistribution", distribution, DISTRIBUTIONS)
+    yield from checks.supported("spec.trafficDistribution", spec.get("trafficDistribution"), DISTRIBUTIONS)
 
 
 # -- status -------------------------------------------------------------------------------------------------

@@ -62,12 +62,8 @@ def _token_requests(requests: Iterable[Mapping[str, Any]]) -> Iterator[Cause]:
         seconds = request.get("expirationSeconds")
         if audience in seen:
             yield field.duplicate(f"{path}.audience", audience)
-        elif seconds is not None and seconds < 600:
-            detail = "may not specify a duration less than 10 minutes"
-            yield field.invalid(f"{path}.expirationSeconds", seconds, detail)
-        elif seconds is not None and seconds > 1 << 32:
-            detail = "may not specify a duration larger than 2^32 seconds"
-            yield field.invalid(f"{path}.expirationSeconds", seconds, detail)
+        elif seconds is not None:
+            yield from checks.token_seconds(f"{path}.expirationSeconds", seconds)
         seen.add(audience)
 
 

@@ -14,7 +14,7 @@ from apimachinery.api import (
 )
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
-from apimachinery.kinds.claimrules import ACCESS_MODES, VOLUME_MODES
+from apimachinery.kinds.claimrules import VOLUME_MODES, validate_access_modes
 from apimachinery.kinds.pod.placement import validate_node_selector
 from apimachinery.kinds.pod.volumes import driver_name, validate_source
 
@@ -34,7 +34,7 @@ _INLINE = "may not be specified in the context of inline volumes"
 
 def validate(spec: PersistentVolumeSpec, path: str = "spec") -> Iterator[Cause]:
     """Upstream: `ValidatePersistentVolumeSpec`."""
-    yield from _access_modes(spec, path)
+    yield from validate_access_modes(spec.get("accessModes") or (), f"{path}.accessModes")
     capacity = spec.get("capacity") or {}
     if not capacity:
         yield field.required(f"{path}.capacity")
@@ -81,21 +81,11 @@ def validate_inline(spec: PersistentVolumeSpec, path: str) -> Iterator[Cause]:
     yield from _attributes_class(spec, path)
     if spec.get("csi") is None:
         yield field.required(f"{path}.csi", "has to be specified in the context of inline volumes")
-    yield from _access_modes(spec, path)
+    yield from validate_access_modes(spec.get("accessModes") or (), f"{path}.accessModes")
     if spec.get("persistentVolumeReclaimPolicy") not in (None, "", "Retain"):
         detail = "may only be Retain in the context of inline volumes"
         yield field.forbidden(f"{path}.persistentVolumeReclaimPolicy", detail)
     yield from _sources(spec, path)
-
-
-def _access_modes(spec: PersistentVolumeSpec, path: str) -> Iterator[Cause]:
-    path, modes = f"{path}.accessModes", spec.get("accessModes") or []
-    if not modes:
-        yield field.required(path)
-    for mode in modes:
-        yield from checks.supported(path, mode, ACCESS_MODES)
-    if "ReadWriteOncePod" in modes and set(modes) != {"ReadWriteOncePod"}:
-        yield field.forbidden(path, "may not use ReadWriteOncePod with other access modes")
 
 
 def _affinity(spec: PersistentVolumeSpec, path: str) -> Iterator[Cause]:

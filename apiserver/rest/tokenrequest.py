@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from apimachinery import errors, field
 from apimachinery import objects as o
-from apimachinery.errors import Cause
+from apimachinery.kinds import checks
 from apimachinery.objects import Object
 from apimachinery.schema.encode import complete
 from apimachinery.scheme import Kind, Scheme, Strategy
@@ -21,7 +21,7 @@ POD_SECONDS, YEAR = 3607, 365 * 24 * 3600
 """The lifetime that kubelets request for a pod's token, and the extended one for programs
 that read the token only once.
 """
-DEFAULT_SECONDS, MIN_SECONDS, MAX_SECONDS = 3600, 600, 1 << 32
+DEFAULT_SECONDS, MAX_SECONDS = 3600, 1 << 32
 BOUND_RESOURCES = {"Pod": "pods", "Secret": "secrets", "Node": "nodes"}
 
 
@@ -68,7 +68,8 @@ class TokenRequests(VirtualResource):
         obj["spec"].setdefault("audiences", self._audiences)
         obj.pop("status", None)
         complete(self.kind, obj)
-        _check_seconds(obj["spec"]["expirationSeconds"])
+        if causes := list(checks.token_seconds("spec.expirationSeconds", obj["spec"]["expirationSeconds"])):
+            raise errors.invalid("authentication.k8s.io", "TokenRequest", "", causes)
 
     async def create(self, call: Call, obj: Object) -> Object:
         if self._issuer is None:
@@ -152,14 +153,3 @@ def _check_uid(call: Call, uid: str, account: Object) -> None:
     if features.enabled(gate):
         raise errors.conflict("authentication.k8s.io", "TokenRequest", o.name(account), text)
     call.warn([f"{text} but {gate} is not enabled. In the future, this will return a conflict error"])
-
-
-def _check_seconds(seconds: int) -> None:
-    message = ""
-    if seconds < MIN_SECONDS:
-        message = f"Invalid value: {seconds}: may not specify a duration less than 10 minutes"
-    if seconds > MAX_SECONDS:
-        message = f"Invalid value: {seconds}: may not specify a duration larger than 2^32 seconds"
-    if message:
-        cause = Cause("FieldValueInvalid", message, "spec.expirationSeconds")
-        raise errors.invalid("authentication.k8s.io", "TokenRequest", "", [cause])

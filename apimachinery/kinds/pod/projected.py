@@ -12,7 +12,6 @@ from apimachinery.kinds import checks
 from apimachinery.kinds.pod.context import Spec
 from apimachinery.kinds.pod.volumefiles import validate_fields, validate_keys
 
-_SHORTEST, _LONGEST = 600, 1 << 32
 _KEY_TYPES = ("RSA3072", "RSA4096", "ECDSAP256", "ECDSAP384", "ECDSAP521", "ED25519")
 _SHORTEST_CERTIFICATE, _LONGEST_CERTIFICATE, _LONGEST_OF_KUBERNETES = 3600, 91 * 86400, 86400
 _CERTIFICATE_FILES = ("credentialBundlePath", "keyPath", "certificateChainPath")
@@ -59,13 +58,7 @@ def _fields(source: Spec, path: str, _: str) -> Iterator[Cause]:
 
 
 def _token(token: Spec, path: str, volume: str) -> Iterator[Cause]:
-    seconds = token.get("expirationSeconds", 0)
-    if seconds < _SHORTEST:
-        detail = "may not specify a duration less than 10 minutes"
-        yield field.invalid(f"{path}.expirationSeconds", seconds, detail)
-    if seconds > _LONGEST:
-        detail = "may not specify a duration larger than 2^32 seconds"
-        yield field.invalid(f"{path}.expirationSeconds", seconds, detail)
+    yield from checks.token_seconds(f"{path}.expirationSeconds", token.get("expirationSeconds", 0))
     if not token.get("path"):
         yield field.required(f"{volume}.path")
     else:
