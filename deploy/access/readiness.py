@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable
 
-from apimachinery.objects import Object
+from apimachinery.objects import Object, parse_time
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.runtimes import NOT_ISOLATED
 
@@ -41,7 +41,7 @@ def node_problem(api: Api, name: str, since: str, *, network: bool = True) -> st
         if isinstance(error, APIError) and error.code == 404:
             return f"{error} (a deleted Node returns only when its kubelet restarts)"
         return str(error)
-    if lease.get("spec", {}).get("renewTime", "") < since:
+    if since and parse_time(lease.get("spec", {}).get("renewTime")) < parse_time(since):
         return "its kubelet has not renewed its lease yet"
     for condition in node.get("status", {}).get("conditions") or []:
         if condition["type"] == "Ready":

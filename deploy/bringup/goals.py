@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 
 from apimachinery import yamldoc
-from apimachinery.objects import format_time
+from apimachinery.objects import format_micro_time
 from deploy.access import probes
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.control import HostDown
@@ -53,8 +53,8 @@ def applied(addon: AddOn) -> str:
 
 
 def now() -> str:
-    """Return the current time as an API timestamp."""
-    return format_time(time.time())
+    """Return the current time as precisely as a Lease records it."""
+    return format_micro_time(time.time())
 
 
 @dataclass

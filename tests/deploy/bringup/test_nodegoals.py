@@ -57,6 +57,16 @@ def test_up_waits_until_the_gateway_has_opened_the_host_ports(
     assert published() is None
 
 
+@pytest.mark.parametrize(("renewed", "counts"), [("11:59:59.999999", False), ("12:00:00.300000", True)])
+def test_a_lease_counts_from_the_second_in_which_up_began(
+    hosts: StubHosts, cluster: LiveCluster, renewed: str, counts: bool
+) -> None:
+    ready = goals_of(SMALL, hosts)["worker-0: node Ready"].probe
+    lease = {"metadata": {"name": "worker-0"}, "spec": {"renewTime": f"2026-01-01T{renewed}Z"}}
+    cluster.server.create("/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases", lease)
+    assert ready() == (None if counts else "its kubelet has not renewed its lease yet")
+
+
 def test_a_node_gets_its_network_once_it_has_a_range(
     hosts: StubHosts, cluster: LiveCluster, state: TemporaryState
 ) -> None:
