@@ -193,6 +193,7 @@ class Reflector(Generic[ObjectT]):
             field_selector=self.selection.field_selector,
             limit=limit,
             continue_=token,
+            precedes_watch=True,
         )
 
     # -- watching --------------------------------------------------------------------------------------------

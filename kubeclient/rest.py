@@ -181,11 +181,12 @@ class RestClient:
         resource_version: str | None = None,
         limit: int = 0,
         continue_: str | None = None,
+        precedes_watch: bool = False,
     ) -> Decoded:
         """One page: the raw List object. `metadata.continue` is the token for the next page."""
         params = _selection(label_selector, field_selector)
         params |= {"resourceVersion": resource_version, "limit": limit or None, "continue": continue_}
-        page: Any = await self._call("GET", gvr.path(namespace), params)
+        page: Any = await self._call("GET", gvr.path(namespace), params, precedes_watch=precedes_watch)
         if gvr.group in BUILT_IN_GROUPS:
             return cast("Decoded", page)
         return cast("Decoded", decoding.decode_list(page, namespaced=gvr.namespaced))
@@ -329,6 +330,8 @@ class RestClient:
         params: Params | None,
         body: Any = None,
         content_type: str = "application/json",
+        *,
+        precedes_watch: bool = False,
     ) -> Decoded:
         content = orjson.dumps(body) if body is not None else None
         backoff: Backoff | None = None
@@ -337,8 +340,10 @@ class RestClient:
             attempt += 1
             if self._bucket is not None:
                 await self._clock.sleep(self._bucket.reserve(self._clock.monotonic()))
+            request = self._request(method, path, params, content, content_type)
+            request.precedes_watch = precedes_watch
             try:
-                response = await self._send(self._request(method, path, params, content, content_type))
+                response = await self._send(request)
             except ConnectionFailed as error:
                 may_repeat = method == "GET" or isinstance(error, NotSent)
                 if not may_repeat or attempt >= _ATTEMPTS:

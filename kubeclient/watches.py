@@ -1,7 +1,8 @@
 """The watches of a client share one connection of HTTP/2, as in client-go.
 
-With HTTP/1.1 each costs a TLS handshake, and a controller-manager has over fifty. All other requests go to
-the pool. So do watches, if the server has no HTTP/2 or allows no more streams.
+With HTTP/1.1 each costs a TLS handshake, and a controller-manager has over fifty. The lists of informers use
+that connection too, because they all start at once and would fill the pool. All other requests go to the
+pool. So do watches, if the server has no HTTP/2 or allows no more streams.
 
 A quiet watch looks the same as one whose server is frozen, and a balancer in between keeps TCP alive. So a
 silent connection gets a PING, and all its watches fail if that is not acknowledged.
@@ -49,10 +50,13 @@ class SharedWatches:
         self._shares = True
 
     async def send(self, request: Request) -> Response:
-        if request.stream and request.method == "GET":
+        if request.precedes_watch or (request.stream and request.method == "GET"):
             connection = await self._connection()
             if connection is not None and not connection.full:
-                return await _Watch(connection, request).response()
+                response = await _Watch(connection, request).response()
+                if not request.stream:
+                    await response.read()
+                return response
         return await self._pool.send(request)
 
     async def _connection(self) -> _Connection | None:
@@ -184,7 +188,7 @@ class _Watch(Stream):
         line = {":method": "GET", ":scheme": "https", ":path": request.target.decode("ascii")}
         line[":authority"] = fields.pop("host", "")
         super().__init__(owner.core, owner.core.take_id())
-        self._owner, self._timeout = owner, request.timeout
+        self._owner, self._timeout, self._is_list = owner, request.timeout, not request.stream
         self._headers: dict[str, str] = {}
         self._chunks: list[bytes] = []
         self._news = asyncio.Event()
@@ -257,7 +261,9 @@ class _Watch(Stream):
 
     async def aclose(self) -> None:
         """After a watch that failed or was given up, the next one may reach another server."""
-        if not self._complete or self._headers.get(":status", "5").startswith(("5", "401")):
+        is_refused = self._headers.get(":status", "5").startswith(("5", "401"))
+        # A list may fail for hours because of one webhook or extension server, and is repeated all that time.
+        if not self._complete or (is_refused and not self._is_list):
             self._owner.retired = True
         self.connection.reset(self)
         self._owner.flush()

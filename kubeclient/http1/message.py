@@ -31,7 +31,7 @@ class Request:
     `timeout` is the limit in seconds for a slot in the pool, and without a byte of the response.
     `before_write` is called immediately before the request is written to the socket; if it raises, nothing is
     sent. With `stream` the response is returned as soon as its headers have arrived. A `repeatable` request
-    may be sent twice, whatever its method.
+    may be sent twice, whatever its method. A list that `precedes_watch` may use the connection of that watch.
     """
 
     method: str
@@ -42,6 +42,7 @@ class Request:
     stream: bool = False
     before_write: Callable[[], None] | None = None
     repeatable: bool = False
+    precedes_watch: bool = False
 
     @property
     def path(self) -> str:
