@@ -255,7 +255,8 @@ environment:
 	@$(AS_OWNER) touch $(READY) $(if $(MORE_LIBRARIES),$(CHECKS))
 
 .PHONY: bytecode library-bytecode editable-install debian-packages
-bytecode:
+# It waits for the shorter of the two jobs, because it would otherwise take the place of pip, the longer one.
+bytecode: $(MEANWHILE)
 	@$(STEP) "bytecode" $(BIN)/python -m compileall -q $(PACKAGES)
 
 library-bytecode: libraries
