@@ -72,8 +72,8 @@ class Goals:
     holds: bool = False
     labelled: Collection[str] = ()
     were_up: Collection[Host] = ()
+    listings: dict[str, str] = field(default_factory=dict)  # see `ImageImport`
     _imports: dict[tuple[str, str], ImageGoal] = field(default_factory=dict)
-    _listings: dict[str, str] = field(default_factory=dict)
     _applied: set[str] = field(default_factory=set)
 
     @cached_property
@@ -144,7 +144,7 @@ class Goals:
         """
         goal: ImageGoal = ImageArchive(self.plan, host, building)
         if self.plan.topology.runtime != "embedded":
-            goal = ImageImport(self.plan, host, building, listings=self._listings)
+            goal = ImageImport(self.plan, host, building, listings=self.listings)
         return self._imports.setdefault((host.name, building.name), goal)
 
     def _image_goal(self, host: Host, building: Building) -> Goal:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 
 from deploy.access.control import HostDown, Refused
@@ -28,7 +28,7 @@ from deploy.bringup.progress import Progress
 from deploy.bringup.start import Start, UpError
 from deploy.gateway import router
 from deploy.hosts import started
-from deploy.images import origins
+from deploy.images import nodes, origins, usage
 from deploy.inventory import keys, replacement
 from deploy.plan.units import static_units
 from deploy.system import sources
@@ -56,6 +56,7 @@ class BringUp:
     timeout: float = DEFAULT_TIMEOUT
     follows_progress: bool = False
     drain: DrainOptions = DEFAULTS  # for workers that have left the topology
+    listings: dict[str, str] = field(default_factory=dict)  # see `ImageImport`
 
     def run(self, on_accepted: Callable[[], None] = lambda: None) -> Sequence[Missed]:
         """Bring the cluster up and return the goals that were missed.
@@ -87,7 +88,7 @@ class BringUp:
         on_accepted()
         changed = self.plan.make_certificates(self.report).changed
         with imagegoals.building(self.plan) as images:
-            goals = Goals(self.plan, images, now(), holds, labelled, up)
+            goals = Goals(self.plan, images, now(), holds, labelled, up, self.listings)
             self._before_the_start(up, new_admin=any(name.startswith("admin.pem") for name in changed))
             start.run(down)
             origins.remember(self.plan.state, self.plan.daemons_image.references[0], sources.at_import())
@@ -97,6 +98,11 @@ class BringUp:
             for copy in sorted(keys.copies(state) - copies):
                 self.report.step(f"a key on a host was replaced by the cluster's; the old one is in {copy}")
             return self._finish(goals, former)
+
+    def has_found_other_builds(self) -> bool:
+        """Return True if a node had an image of our daemons that was built from other sources."""
+        names = {name for listing in self.listings.values() for name in nodes.parse_list(listing)}
+        return any(map(usage.OUR_IMAGE.fullmatch, names.difference(self.plan.daemons_image.references)))
 
     def _finish(self, goals: Goals, former: FormerWorkers) -> Sequence[Missed]:
         """Wait for the started hosts to become ready, and then do the work that needs the API."""

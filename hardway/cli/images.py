@@ -85,15 +85,16 @@ def load(context: Context) -> int:
     return code
 
 
-def free_replaced(context: Context, warn: Callable[[str], None]) -> None:
-    """Finish the removal of loaded images, and delete the builds of our daemons that no pod needs."""
+def free_replaced(context: Context, warn: Callable[[str], None], *, builds: bool = True) -> None:
+    """Finish the removal of loaded images. With `builds`, also delete the unused images of our daemons."""
     try:
         workers = _workers(context, image_receivers(context.topology, context.state))
     except (Unreachable, APIError) as error:  # only the API knows the machines that have joined
         warn(f"warning: replaced images were not removed: {error}")
         return
     cleanup.free_loaded_after_up(context.state.images, workers, warn)
-    cleanup.free_builds(workers, warn)
+    if builds:
+        cleanup.free_builds(workers, warn)
 
 
 def _workers(context: Context, nodes: ImageReceivers) -> cleanup.Workers:

@@ -157,14 +157,10 @@ def _bring_up(context: Context) -> int:
     timeout = context.arguments.timeout or default_timeout(context.topology)
     schema.refresh_checkout(ROOT)
     _provide_pages(report)
+    plan, follows_progress = Plan(context.topology, context.state), not context.arguments.timeout
+    bring_up = BringUp(plan, report, timeout, follows_progress, draining.chosen(context.arguments))
     with context.lock(), _with_advice(context):
-        missed = BringUp(
-            Plan(context.topology, context.state),
-            report,
-            timeout,
-            not context.arguments.timeout,
-            draining.chosen(context.arguments),
-        ).run(context.recorder())
+        missed = bring_up.run(context.recorder())
     chaos.resume_watchdog(context.topology, context.state)
     if context.topology.runtime == "embedded":
         with contextlib.closing(Api.from_kubeconfig(context.admin_kubeconfig)) as api:
@@ -184,7 +180,7 @@ def _bring_up(context: Context) -> int:
         print(_advice(context))
         return 1
     _observe_restored(context, report, timeout)
-    images.free_replaced(context, report.step)
+    images.free_replaced(context, report.step, builds=bring_up.has_found_other_builds())
     _print_how_to_use(
         context,
         report,

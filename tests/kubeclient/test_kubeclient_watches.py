@@ -108,12 +108,16 @@ def test_a_failure_leads_to_a_new_connection(certificates: Certificates, path: s
 
 @pytest.mark.parametrize("status", [200, 503])
 @both_versions
-def test_lists_use_the_connection_of_the_watches(certificates: Certificates, http2: bool, status: int) -> None:
+def test_lists_use_the_connection_of_the_watches(
+    certificates: Certificates, http2: bool, status: int
+) -> None:
     async def test(transport: Transport) -> None:
         headers = [(b"Host", b"localhost"), (b"Authorization", b"Bearer a")]
         request = Request("GET", b"/%d/3000000/ends" % status, headers, precedes_watch=True)
         lists = await asyncio.gather(*(transport.send(request) for _ in range(5)))
-        assert {(each.status, len(each.content), each.stream) for each in lists} == {(status, 3_000_000, None)}
+        assert {(each.status, len(each.content), each.stream) for each in lists} == {
+            (status, 3_000_000, None)
+        }
         ports = {each.headers["port"] for each in (*lists, await watch(transport, "/200/1/stays"))}
         assert (len(ports) == 1) is http2
 

@@ -19,7 +19,7 @@ from deploy.bringup.start import UpError
 from deploy.bringup.up import BringUp
 from deploy.gateway import router
 from deploy.hosts import started
-from deploy.images import origins
+from deploy.images import origins, standard
 from deploy.plan import configs, losses, steps
 from deploy.plan.units import CLOUD_CONFIG
 from deploy.topology import ROUTER, Topology
@@ -69,6 +69,21 @@ def test_up_does_what_is_missing(running: Running) -> None:
     assert server.find("/apis/storage.k8s.io/v1/storageclasses/local-path")
     assert running.cluster.cordoned() == [] and running.said("warning") == running.said("former") == []
     assert origins.recall(hosts.state, Plan(SMALL, hosts.state).daemons_image.references[0])
+
+
+@pytest.mark.parametrize(
+    ("name", "is_found"),
+    [("docker.io/library/nginx:0123456789ab", False), (f"{standard.DNS_REPOSITORY}:0123456789ab", True)],
+)
+def test_only_another_build_of_our_daemons_needs_a_cleanup(
+    state: TemporaryState, name: str, is_found: bool
+) -> None:
+    run = BringUp(Plan(SMALL, state), Lines())
+    current = "REF TYPE DIGEST\n" + "".join(
+        f"{each} a sha256:1\n" for each in run.plan.daemons_image.references
+    )
+    run.listings |= {"worker-0": current, "worker-1": f"{current}{name} a sha256:2\n"}
+    assert run.has_found_other_builds() is is_found
 
 
 def test_parts_that_are_left_out_go_and_runtime_classes_follow_the_topology(running: Running) -> None:
