@@ -1,8 +1,6 @@
 """Runs the `hardway` command as `python -m hardway`."""
 
-import sys
-
-from hardway.main import main
+from hardway.main import run
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run()

@@ -2,13 +2,33 @@
 
 from __future__ import annotations
 
+import atexit
 import gc
 import os
 import sys
 import time
 from collections.abc import Callable
+from typing import NoReturn
 
 from hardway import importpath, lastgood
+
+
+def run() -> NoReturn:
+    """Run the `hardway` command, and exit without freeing its modules.
+
+    After `up`, freeing them would copy each page of memory that the command shares with the daemons.
+    """
+    code = None
+
+    @atexit.register  # the first handler runs last, after all threads have ended
+    def exit_at_once() -> None:
+        if code is not None:
+            for stream in filter(None, (sys.stdout, sys.stderr)):
+                stream.flush()
+            os._exit(code)
+
+    code = main()
+    sys.exit(code)
 
 
 def main() -> int:
