@@ -76,7 +76,7 @@ class Server:
             kind, namespace, "", dict([labels.split("=")] if labels else []), fields.partition("=")[2]
         )
 
-    async def list(self, resource, namespace, *, label_selector, field_selector, limit, continue_, **_):
+    async def list(self, resource, namespace, *, label_selector, field_selector, limit, continue_):
         self.asked[f"list {resource.kind}"] += 1
         revision, first = continue_ or (self.history.revision - (self.bug == "lists the past"), 0)
         at = self.history.revision if self.bug == "pages through the present" else revision
