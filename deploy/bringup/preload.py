@@ -45,8 +45,6 @@ def import_daemons(packages: Iterable[str], *, tracing: bool) -> list[str]:
     """Import the daemons and their lazy imports. Returns an error message for each daemon that fails."""
     os.environ.update({name: value for name, value in SINGLE_THREAD.items() if name not in os.environ})
     sources.at_import()  # first, so that an edit made during the imports is detected
-    # If rich is installed, httpx would import it for its own command line.
-    sys.modules.setdefault("httpx._main", None)  # type: ignore[arg-type]
     problems = []
     common = (*LATER_IN_ALL, *(LATER_WITH_TRACING if tracing else ()))
     gc.disable()  # imports create many objects and little garbage
