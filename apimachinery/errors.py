@@ -20,6 +20,7 @@ class Cause:
     message: str
     field: str = ""
     gate: str = ""  # the feature gate that would allow it; clients do not see that
+    allowed_when: bool = True  # the value of that gate which allows it
 
     def as_dict(self) -> dict[str, str]:
         out = {"reason": self.reason, "message": self.message}

@@ -41,6 +41,11 @@ def unless_gate(gate: str, cause: Cause) -> Cause:
     return Cause(cause.reason, cause.message, cause.field, gate)
 
 
+def while_gate(gate: str, cause: Cause) -> Cause:
+    """Mark a cause that the API server leaves out while this feature gate is off."""
+    return Cause(cause.reason, cause.message, cause.field, gate, allowed_when=False)
+
+
 def required(path: str, detail: str = "") -> Cause:
     return Cause("FieldValueRequired", f"Required value: {detail}" if detail else "Required value", path)
 

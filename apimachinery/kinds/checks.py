@@ -1,4 +1,4 @@
-"""Rules for single values that several kinds share: addresses, ids, keys and paths.
+"""Rules for single values that several kinds share: ids, keys and paths.
 
 They are those of `apimachinery/pkg/util/validation` and of the helpers in `pkg/apis/core/validation`.
 Functions that return texts describe the faults of a value. Those that yield causes also know its field.
@@ -6,9 +6,8 @@ Functions that return texts describe the faults of a value. Those that yield cau
 
 from __future__ import annotations
 
-import ipaddress
 import re
-from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
 from typing import Any
 
 from apimachinery import field, meta
@@ -16,7 +15,6 @@ from apimachinery.errors import Cause
 
 INT32_MAX = 2**31 - 1
 PROTOCOLS = ("SCTP", "TCP", "UDP")
-IP_TEXT = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
 
 _SUBDOMAIN_UNDERSCORE = r"_?[a-z0-9]([-_a-z0-9]*[a-z0-9])?(\._?[a-z0-9]([-_a-z0-9]*[a-z0-9])?)*"
 _WILDCARD = r"\*\.[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*"
@@ -176,37 +174,6 @@ def own_file(path: str, value: str) -> Iterator[Cause]:
     yield from below(path, value)
     if value.startswith("..") and not value.startswith("../"):
         yield field.invalid(path, value, "must not start with '..'")
-
-
-# -- addresses ----------------------------------------------------------------------------------------------
-
-
-def valid_ip(path: str, value: str, stored: Sequence[str] = ()) -> Iterator[Cause]:
-    """An IP address without zone, leading zeros or an embedded IPv4 address.
-    Stored addresses are accepted.
-    """
-    if value in stored:
-        return
-    try:
-        address = ipaddress.ip_address(value)
-    except ValueError:
-        yield field.invalid(path, value, IP_TEXT)
-        return
-    if isinstance(address, ipaddress.IPv6Address):
-        if address.scope_id:
-            yield field.invalid(path, value, IP_TEXT)
-        elif address.ipv4_mapped:
-            yield field.invalid(path, value, "must not be an IPv4-mapped IPv6 address")
-
-
-def ip_warnings(path: str, value: str) -> Iterator[str]:
-    """Warn about an IPv6 address that is not in its canonical form."""
-    try:
-        canonical = str(ipaddress.ip_address(value))
-    except ValueError:
-        return
-    if canonical != value:
-        yield f'{path}: IPv6 address "{value}" should be in RFC 5952 canonical format ("{canonical}")'
 
 
 # -- members ------------------------------------------------------------------------------------------------

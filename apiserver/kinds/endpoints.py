@@ -10,6 +10,7 @@ from apimachinery import objects as o
 from apimachinery.errors import Cause
 from apimachinery.ipfamilies import host_port
 from apimachinery.kinds import checks, common
+from apimachinery.kinds.addresses import ip_warnings, parse_ip
 from apimachinery.kinds.checks import PROTOCOLS
 from apimachinery.kinds.common import NONE, column
 from apimachinery.objects import Object
@@ -76,7 +77,7 @@ def _endpoints_warnings(endpoints: Object, _old: Object | None) -> Iterator[str]
     for at, subset in enumerate(endpoints.get("subsets") or ()):
         for name in ("addresses", "notReadyAddresses"):
             for index, address in enumerate(subset.get(name) or ()):
-                yield from ipchecks.ip_warnings(f"subsets[{at}].{name}[{index}].ip", address.get("ip", ""))
+                yield from ip_warnings(f"subsets[{at}].{name}[{index}].ip", address.get("ip", ""))
 
 
 def _shorten(items: list[str]) -> str:
@@ -194,7 +195,7 @@ def _slice_address(address: str, family: str, path: str, at: int, known: Collect
     if address not in known and (malformed := list(check(here, address))):
         yield from malformed
         return
-    parsed = ipchecks.parse_ip(address)
+    parsed = parse_ip(address)
     if parsed and f"IPv{parsed.version}" != family:
         yield field.invalid(path, address, f"must be an {family} address")
     yield from ipchecks.ordinary_ip(here, address)
@@ -249,7 +250,7 @@ def _slice_warnings(item: Object, old: Object | None) -> Iterator[str]:
         return
     for at, endpoint in enumerate(item.get("endpoints") or ()):
         for index, address in enumerate(endpoint.get("addresses") or ()):
-            yield from ipchecks.ip_warnings(f"endpoints[{at}].addresses[{index}]", address)
+            yield from ip_warnings(f"endpoints[{at}].addresses[{index}]", address)
 
 
 def _slice_ports_cell(item: Object) -> str:

@@ -11,10 +11,9 @@ from collections.abc import Collection, Iterator
 
 from apimachinery import field
 from apimachinery.errors import Cause
-from apimachinery.kinds.checks import IP_TEXT
+from apimachinery.kinds.addresses import STRICT, Address, is_exact, parse_ip, strict_ip
 from componentbase import features
 
-Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 _NO_CIDR = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
@@ -26,24 +25,6 @@ _MULTICAST_V4, _MULTICAST_V6 = ipaddress.ip_network("224.0.0.0/24"), ipaddress.i
 
 
 # -- addresses ----------------------------------------------------------------------------------------------
-
-
-def parse_ip(text: str) -> Address | None:
-    """An address in any form: decimal parts may have leading zeros, and IPv4 may be written as IPv6."""
-    head, colon, tail = text.rpartition(":")
-    if "." in tail:
-        parts = tail.split(".")
-        if not all(part.isascii() and part.isdigit() for part in parts):
-            return None
-        tail = ".".join(str(int(part[-20:])) for part in parts)
-    if "%" in text:
-        return None
-    try:
-        found = ipaddress.ip_address(head + colon + tail)
-    except ValueError:
-        return None
-    mapped = found.ipv4_mapped if isinstance(found, ipaddress.IPv6Address) else None
-    return mapped or found
 
 
 def parse_cidr(text: str) -> tuple[Address, Network] | None:
@@ -58,39 +39,20 @@ def parse_cidr(text: str) -> tuple[Address, Network] | None:
     return address, ipaddress.ip_network((address, bits), strict=False)
 
 
-def _is_exact(text: str) -> bool:
-    """True if every parser reads the address in the same way."""
-    try:
-        ipaddress.ip_address(text)
-    except ValueError:
-        return False
-    return True
-
-
 def ip(path: str, value: str, known: Collection[str] = ()) -> Iterator[Cause]:
-    if value not in known and (features.enabled("StrictIPCIDRValidation") or parse_ip(value) is None):
-        yield from _strict_ip(path, value)
-
-
-def _strict_ip(path: str, value: str) -> Iterator[Cause]:
-    address = parse_ip(value)
-    if address is None:
-        yield field.invalid(path, value, IP_TEXT)
-    elif not _is_exact(value):
-        yield field.invalid(path, value, "must not have leading 0s")
-    elif ":" in value and address.version == 4:
-        yield field.invalid(path, value, "must not be an IPv4-mapped IPv6 address")
+    if value not in known and (features.enabled(STRICT) or parse_ip(value) is None):
+        yield from strict_ip(path, value)
 
 
 def canonical_ip(path: str, value: str) -> Iterator[Cause]:
-    problems = list(_strict_ip(path, value))
+    problems = list(strict_ip(path, value))
     yield from problems
     if not problems and value != str(parse_ip(value)):
         yield field.invalid(path, value, f"must be in canonical form ({field.quote(str(parse_ip(value)))})")
 
 
 def cidr(path: str, value: str, known: Collection[str] = ()) -> Iterator[Cause]:
-    if value not in known and (features.enabled("StrictIPCIDRValidation") or parse_cidr(value) is None):
+    if value not in known and (features.enabled(STRICT) or parse_cidr(value) is None):
         yield from _strict_cidr(path, value)
 
 
@@ -99,7 +61,7 @@ def _strict_cidr(path: str, value: str) -> Iterator[Cause]:
     head, _, length = value.partition("/")
     if found is None:
         yield field.invalid(path, value, _NO_CIDR)
-    elif not _is_exact(head) or length != str(int(length)):
+    elif not is_exact(head) or length != str(int(length)):
         yield field.invalid(path, value, "must not have leading 0s in IP or prefix length")
     elif ":" in head and found[0].version == 4:
         yield field.invalid(path, value, "must not have an IPv4-mapped IPv6 address")
@@ -131,18 +93,6 @@ def ordinary_ip(path: str, value: str) -> Iterator[Cause]:
         yield field.invalid(path, value, _LINK_MULTICAST)
 
 
-def ip_warnings(path: str, value: str) -> Iterator[str]:
-    """Warn about an accepted address that other programs may read differently."""
-    address = parse_ip(value)
-    if address is None or str(address) == value:
-        return
-    quoted, better = field.quote(value), field.quote(str(address))
-    if not _is_exact(value) or address.version == 4:
-        yield f"{path}: non-standard IP address {quoted} is invalid: use {better}"
-    else:
-        yield f"{path}: IPv6 address {quoted} should be in RFC 5952 canonical format ({better})"
-
-
 def cidr_warnings(path: str, value: str) -> Iterator[str]:
     found = parse_cidr(value)
     if found is None or str(found[1]) == value:
@@ -154,7 +104,7 @@ def cidr_warnings(path: str, value: str) -> Iterator[str]:
         single = field.quote(f"{address}/{address.max_prefixlen}")
         yield f"{path}: CIDR value {quoted} is ambiguous in this context (should be {better} or {single}?)"
     head, _, length = value.partition("/")
-    if not _is_exact(head) or length != str(int(length)) or (":" in head and address.version == 4):
+    if not is_exact(head) or length != str(int(length)) or (":" in head and address.version == 4):
         yield f"{path}: non-standard CIDR value {quoted} is invalid: use {better}"
     elif not ambiguous:
         yield f"{path}: IPv6 CIDR value {quoted} should be in RFC 5952 canonical format ({better})"

@@ -9,10 +9,10 @@ from apimachinery import field, meta
 from apimachinery import objects as o
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
+from apimachinery.kinds.addresses import parse_ip
 from apimachinery.kinds.common import NONE, column, spec_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import ipchecks
 from apiserver.kinds.servicerules import balancer_addresses, status_warnings
 from componentbase import features
 
@@ -77,7 +77,7 @@ def _is_wild(rule: Mapping[str, Any]) -> bool:
 
 
 def _host(host: str, path: str) -> Iterator[Cause]:
-    if ipchecks.parse_ip(host):
+    if parse_ip(host):
         yield field.invalid(path, host, "must be a DNS name, not an IP address")
     yield from _dns_name(host, path)
 

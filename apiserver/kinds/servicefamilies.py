@@ -13,6 +13,7 @@ from apimachinery import field
 from apimachinery.api import ServiceSpec
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks
+from apimachinery.kinds.addresses import parse_ip
 from apiserver.kinds import ipchecks
 
 FAMILIES = ("IPv4", "IPv6")
@@ -100,7 +101,7 @@ def _other(family: str) -> str:
 
 
 def family_of(address: str) -> str:
-    parsed = ipchecks.parse_ip(address)
+    parsed = parse_ip(address)
     return f"IPv{parsed.version}" if parsed else ""
 
 

@@ -14,6 +14,7 @@ from apimachinery import objects as o
 from apimachinery.api import Service, ServiceSpec
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
+from apimachinery.kinds.addresses import ip_warnings, parse_ip
 from apimachinery.kinds.checks import PROTOCOLS, port_or_name
 from apimachinery.kinds.common import spec_of
 from apimachinery.objects import AnyObject
@@ -254,7 +255,7 @@ def balancer_addresses(path: str, ingress: Any, old: Any) -> Iterator[Cause]:
             yield from ipchecks.ip(f"{path}[{at}].ip", item["ip"], known)
         if name := item.get("hostname"):
             yield from common.subdomain(f"{path}[{at}].hostname", name)
-            if ipchecks.parse_ip(name):
+            if parse_ip(name):
                 detail = "must be a DNS name, not an IP address"
                 yield field.invalid(f"{path}[{at}].hostname", name, detail)
 
@@ -262,7 +263,7 @@ def balancer_addresses(path: str, ingress: Any, old: Any) -> Iterator[Cause]:
 def status_warnings(new: AnyObject, _old: AnyObject) -> Iterator[str]:
     """Warnings about these addresses, for Services and Ingresses."""
     for at, item in enumerate(common.dig(new, "status", "loadBalancer", "ingress") or ()):
-        yield from ipchecks.ip_warnings(f"status.loadBalancer.ingress[{at}]", item.get("ip") or "")
+        yield from ip_warnings(f"status.loadBalancer.ingress[{at}]", item.get("ip") or "")
 
 
 # -- warnings -----------------------------------------------------------------------------------------------
@@ -276,7 +277,7 @@ def warnings(service: Service, _old: Service | None) -> Iterator[str]:
     if HINTS in o.annotations_of(service):
         yield f"annotation {HINTS} is deprecated, please use {MODE} instead"
     for at, address in enumerate(spec.get("clusterIPs") or ()):
-        yield from ipchecks.ip_warnings(f"spec.clusterIPs[{at}]", address)
+        yield from ip_warnings(f"spec.clusterIPs[{at}]", address)
     if headless:
         if balancer:
             yield "spec.loadBalancerIP is ignored for headless services"
@@ -285,11 +286,11 @@ def warnings(service: Service, _old: Service | None) -> Iterator[str]:
         if spec.get("sessionAffinity") != "None":
             yield "spec.SessionAffinity is ignored for headless services"
     for at, address in enumerate(external):
-        yield from ipchecks.ip_warnings(f"spec.externalIPs[{at}]", address)
+        yield from ip_warnings(f"spec.externalIPs[{at}]", address)
     if external and not headless and kind != "ExternalName":
         yield "spec.externalIPs is deprecated and may no longer be implemented in some clusters"
     if balancer:
-        yield from ipchecks.ip_warnings("spec.loadBalancerIP", balancer)
+        yield from ip_warnings("spec.loadBalancerIP", balancer)
     for at, text in enumerate(spec.get("loadBalancerSourceRanges") or ()):
         yield from ipchecks.cidr_warnings(f"spec.loadBalancerSourceRanges[{at}]", text)
     if external and kind == "ExternalName":

@@ -1,7 +1,8 @@
 """Drops or refuses the parts of a write whose feature gate is off.
 
 A gated *field* is dropped in silence, as a server that does not know it would do. A gated *value* of an older
-field is refused: validation marks that cause with `field.unless_gate`.
+field is refused: validation marks that cause with `field.unless_gate`. A gate that makes a rule stricter
+has `field.while_gate`.
 
 Invariant: an object that uses a feature already may go on using it. So turning a gate off loses no data, and
 blocks no update.
@@ -146,9 +147,9 @@ def _children(parent: Any, step: str) -> Iterable[Any]:
 
 
 def causes_in_force(kind: Kind, causes: Iterable[Cause], old: Object | None = None) -> list[Cause]:
-    """Leave out the causes whose gate is on, or whose feature the stored object uses."""
-    remaining = [cause for cause in causes if not (cause.gate and features.enabled(cause.gate))]
+    """Leave out the causes that their gate allows, or whose feature the stored object uses."""
+    remaining = [each for each in causes if not each.gate or features.enabled(each.gate) != each.allowed_when]
     if old is None or not any(cause.gate for cause in remaining):
         return remaining
-    in_use = {cause.gate for cause in kind.strategy.validate(old) if cause.gate}
+    in_use = {cause.gate for cause in kind.strategy.validate(old) if cause.gate and cause.allowed_when}
     return [cause for cause in remaining if cause.gate not in in_use]

@@ -72,7 +72,8 @@ def static_pod(content: bytes, path: str, node: str, source: str = "file") -> tu
     spec |= {"nodeName": node, "tolerations": [*spec.get("tolerations", []), ANYWHERE]}
     _refuse_api_objects(spec)
     found = (*meta.validate_object_meta(pod, POD), *validate_pod(cast(Pod, pod)))
-    if causes := [cause for cause in found if not gates.VALUES.get(cause.gate)]:  # with the default gates
+    # With the default gates.
+    if causes := [cause for cause in found if gates.VALUES.get(cause.gate) != cause.allowed_when]:
         raise ManifestError(str(errors.invalid("", "Pod", metadata["name"], causes)))
     return cast(Pod, {**pod, "status": {}}), warnings
 

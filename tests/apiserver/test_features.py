@@ -161,3 +161,40 @@ def test_what_the_other_daemons_accept(flag: str, accepted: bool, noted: bool) -
     given = gates.parse([flag])
     ((name, value),) = given.items()
     assert (gates.accepts(name, value), bool(gates.notes(given))) == (accepted, noted)
+
+
+@pytest.mark.parametrize(
+    ("address", "refusal"),
+    [
+        ("010.0.0.1", "must not have leading 0s"),
+        ("::ffff:10.0.0.1", "must not be an IPv4-mapped IPv6 address"),
+    ],
+)
+def test_the_addresses_of_pods_follow_the_gate_for_strict_addresses(address: str, refusal: str) -> None:
+    def writes(ip: str) -> list[tuple[str, str, dict[str, object]]]:
+        def pod(**spec: object) -> dict[str, object]:
+            spec["containers"] = [{"name": "c", "image": "i"}]
+            return {"metadata": {"generateName": "p"}, "spec": spec}
+
+        return [
+            ("POST", PODS, pod(hostAliases=[{"ip": ip, "hostnames": ["a"]}])),
+            ("POST", PODS, pod(dnsConfig={"nameservers": [ip]})),
+            ("PUT", f"{PODS}/p/status", {**plain, "status": {"podIP": ip, "podIPs": [{"ip": ip}]}}),
+            ("PUT", f"{PODS}/p/status", {**plain, "status": {"hostIP": ip, "hostIPs": [{"ip": ip}]}}),
+        ]
+
+    async def body(api: Harness) -> None:
+        await api.ok("POST", f"{CORE}/serviceaccounts", {"metadata": {"name": "default"}})
+        await api.ok("POST", PODS, plain)
+        for method, path, sent in writes(address):
+            response = await api.client.request(method, path, json=sent)
+            assert response.status_code == 422 and refusal in response.text
+        with features.configured(["StrictIPCIDRValidation=false"]):
+            for method, path, sent in writes(address):
+                response = await api.client.request(method, path, json=sent)
+                assert response.is_success and "non-standard IP address" in response.headers["warning"]
+            for method, path, sent in writes("fe80::1%eth0"):
+                await api.fails(422, "Invalid", method, path, sent)
+
+    plain = {"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
+    run(body)

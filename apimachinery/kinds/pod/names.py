@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from apimachinery import field
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
+from apimachinery.kinds.addresses import gated_ip
 from apimachinery.kinds.pod.context import Spec
 
 DNS_POLICIES = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
@@ -30,7 +31,7 @@ def validate_dns(spec: Spec, path: str) -> Iterator[Cause]:
         detail = f"must not have more than {_SERVERS} nameservers"
         yield field.invalid(f"{here}.nameservers", servers, detail)
     for at, server in enumerate(servers):
-        yield from checks.valid_ip(f"{here}.nameservers[{at}]", server)
+        yield from gated_ip(f"{here}.nameservers[{at}]", server)
     yield from _searches(config, f"{here}.searches")
     for at, option in enumerate(config.get("options") or ()):
         if not option.get("name"):
@@ -56,7 +57,7 @@ def validate_host_names(spec: Spec, path: str) -> Iterator[Cause]:
             yield from common.label(f"{path}.{name}", value)
     for at, alias in enumerate(spec.get("hostAliases") or ()):
         here = f"{path}.hostAliases[{at}]"
-        yield from checks.valid_ip(f"{here}.ip", alias.get("ip", ""))
+        yield from gated_ip(f"{here}.ip", alias.get("ip", ""))
         for index, name in enumerate(alias.get("hostnames") or ()):
             yield from common.subdomain(f"{here}.hostnames[{index}]", name)
     yield from _override(spec, f"{path}.hostnameOverride")

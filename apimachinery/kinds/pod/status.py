@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-import ipaddress
+import re
 from collections.abc import Iterator, Mapping, Sequence
 
 from apimachinery import field, meta
 from apimachinery.api import Container, Pod, PodCondition, PodResourceClaimStatus, PodSpec, PodStatus
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
+from apimachinery.kinds.addresses import gated_ip, ip_warnings, parse_ip
 from apimachinery.kinds.common import spec_of, status_of
 from apimachinery.kinds.pod import annotations as marks
 from apimachinery.kinds.pod import containerstatus
 from apimachinery.kinds.pod.context import Spec
 from apimachinery.qos import compute_qos_class
 
+_MAY_BE_UNUSUAL = re.compile(r":|\b0\d")  # without leading zeros, an IPv4 address has only one form
 _SYSTEM_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
 _GATED: PodCondition = {
     "type": "PodScheduled",
@@ -160,7 +162,7 @@ def _addresses(new: Spec, old: Spec, one: str) -> Iterator[Cause]:
         yield field.invalid(f"{path}[0].ip", listed[0], f"must be equal to `{one}`")
     stored = [item.get("ip", "") for item in old.get(many) or ()]
     for at, address in enumerate(listed):
-        yield from checks.valid_ip(f"{path}[{at}]", address, stored)
+        yield from gated_ip(f"{path}[{at}]", address, stored)
     if len(listed) > 1 and (len(listed) > 2 or len({_family(address) for address in listed}) != 2):
         detail = "may specify no more than one IP for each IP family"
         yield field.invalid(path, [{"IP": address} for address in listed], detail)
@@ -169,12 +171,10 @@ def _addresses(new: Spec, old: Spec, one: str) -> Iterator[Cause]:
 def status_warnings(pod: Pod, _old: Pod) -> Iterator[str]:
     for name in ("podIPs", "hostIPs"):
         for at, address in enumerate(common.dig(pod, "status", name) or ()):
-            if ":" in address.get("ip", ""):  # a valid IPv4 address has only one form
-                yield from checks.ip_warnings(f"status.{name}[{at}].ip", address["ip"])
+            if _MAY_BE_UNUSUAL.search(address.get("ip", "")):
+                yield from ip_warnings(f"status.{name}[{at}].ip", address["ip"])
 
 
 def _family(address: str) -> int:
-    try:
-        return ipaddress.ip_address(address).version
-    except ValueError:
-        return 0
+    parsed = parse_ip(address)
+    return parsed.version if parsed else 0

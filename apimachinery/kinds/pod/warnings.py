@@ -7,7 +7,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from apimachinery import field, meta, quantity
-from apimachinery.kinds import checks, common
+from apimachinery.kinds import common
+from apimachinery.kinds.addresses import ip_warnings
 from apimachinery.kinds.pod import annotations as marks
 from apimachinery.kinds.pod.context import Spec, containers
 from apimachinery.kinds.pod.placement import PREFERRED, REQUIRED
@@ -81,9 +82,9 @@ def _warnings(pod: Spec, prefix: str, *, is_template: bool) -> Iterator[str]:
         yield f"{path}.terminationGracePeriodSeconds: {detail}"
     yield from _affinity(spec.get("affinity") or {}, f"{path}.affinity")
     for at, server in enumerate(common.dig(spec, "dnsConfig", "nameservers") or ()):
-        yield from checks.ip_warnings(f"{path}.dnsConfig.nameservers[{at}]", server)
+        yield from ip_warnings(f"{path}.dnsConfig.nameservers[{at}]", server)
     for at, alias in enumerate(spec.get("hostAliases") or ()):
-        yield from checks.ip_warnings(f"{path}.hostAliases[{at}].ip", alias.get("ip", ""))
+        yield from ip_warnings(f"{path}.hostAliases[{at}].ip", alias.get("ip", ""))
 
 
 # -- placement ----------------------------------------------------------------------------------------------
