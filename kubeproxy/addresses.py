@@ -8,7 +8,7 @@ from typing import NamedTuple, Protocol
 
 import orjson
 
-from kubeproxy.nft import capture
+from kubeproxy.nft import output_of
 
 LABEL = "lo:kubeproxy"
 """The label of mode userspace. The name of its device comes before the colon."""
@@ -77,9 +77,7 @@ class Device:
         self._label = label
 
     async def held(self) -> Assigned:
-        status, output, stderr = await capture("ip", "-json", "-4", "address", "show")
-        if status:
-            raise AddressError(stderr[:2000])
+        output = await output_of("ip", "-json", "-4", "address", "show", error=AddressError)
         try:
             return parse(output, self._label)
         except (ValueError, KeyError) as error:
@@ -87,12 +85,9 @@ class Device:
 
     async def change(self, add: Iterable[str], remove: Iterable[str]) -> None:
         text = batch(add, remove, self._label)
-        if not text:
-            return
-        # With -force an address that is already gone does not stop the others.
-        status, _, stderr = await capture("ip", "-force", "-batch", "-", stdin=text)
-        if status:
-            raise AddressError(stderr[:2000])
+        if text:
+            # With -force an address that is already gone does not stop the others.
+            await output_of("ip", "-force", "-batch", "-", stdin=text, error=AddressError)
 
 
 async def remove(addresses: Addresses) -> None:

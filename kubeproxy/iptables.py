@@ -7,6 +7,7 @@ pure; `Iptables` does the I/O.
 from __future__ import annotations
 
 import asyncio
+import shlex
 import subprocess
 from collections.abc import Iterable, Mapping
 
@@ -16,7 +17,7 @@ from kubeproxy import rules as r
 from kubeproxy.compiler import Settings
 from kubeproxy.family import IPV4, IPFamily
 from kubeproxy.iptables_compiler import HOOKED, MARK, assemble
-from kubeproxy.nft import COMMAND_TIMEOUT, NftError, capture, run_command
+from kubeproxy.nft import COMMAND_TIMEOUT, capture, output_of
 from kubeproxy.nftables import MARK as MARK_BIT
 from kubeproxy.rules import Chain, Rule, RuleSet
 
@@ -26,10 +27,6 @@ _PER_SERVICE = ("KUBE-SVC-", "KUBE-SVL-", "KUBE-SEP-", "KUBE-EXT-", "KUBE-FW-")
 _FIXED = frozenset(name for name, chain in assemble((), Settings()).chains.items() if chain.hook is None)
 _MASK = f"{MARK_BIT}/{MARK_BIT}"
 assert MARK in _FIXED
-
-
-class IptablesError(NftError):
-    """iptables refused; the text is its error message."""
 
 
 # -- rendering -----------------------------------------------------------------------------------------------
@@ -161,13 +158,7 @@ def jumps() -> Iterable[tuple[str, str, list[str]]]:
         table, _, builtin = name.partition("/")
         for rule in reversed(chain.rules):
             portal = Rule(rule.matches, rule.action, "kubernetes service portals")
-            yield table, builtin, _words(render_rule(portal))
-
-
-def _words(text: str) -> list[str]:
-    before, quote, rest = text.partition('"')
-    quoted, _, after = rest.partition('"')
-    return [*before.split(), *([quoted] if quote else []), *after.split()]
+            yield table, builtin, shlex.split(render_rule(portal))
 
 
 # -- the kernel ----------------------------------------------------------------------------------------------
@@ -188,15 +179,13 @@ def is_usable() -> bool:
 class Iptables:
     """Programs the chains in the network namespace of this process."""
 
-    mode = "iptables"
-
     def __init__(self, family: IPFamily = IPV4) -> None:
         self._program = family.iptables
 
     async def program(self, old: RuleSet | None, new: RuleSet) -> bool:
         """Turn `old`, or all of our present rules if it is None, into `new`. True if anything changed.
 
-        Raises IptablesError, OSError, TimeoutError.
+        Raises NftError, OSError, TimeoutError.
         """
         text = restore(ours(await self._saved()) if old is None else old.chains, new.chains)
         if text:
@@ -206,11 +195,11 @@ class Iptables:
         return bool(text)
 
     async def apply(self, text: str) -> None:
-        """Raises IptablesError."""
-        await self._do(f"{self._program}-restore", *_WAIT, "--noflush", stdin=text)
+        """Raises NftError."""
+        await output_of(f"{self._program}-restore", *_WAIT, "--noflush", stdin=text)
 
     async def differences(self, programmed: RuleSet) -> list[str]:
-        """What another program has changed in our rules. Raises IptablesError, OSError, TimeoutError."""
+        """What another program has changed in our rules. Raises NftError, OSError, TimeoutError."""
         return await asyncio.to_thread(differences, programmed, await self._saved())
 
     async def remove(self) -> None:
@@ -219,22 +208,14 @@ class Iptables:
         if not chains:
             return
         for table, chain, rule in jumps():
-            await run_command(self._program, *_WAIT, "-t", table, "-D", chain, *rule)
+            await capture(self._program, *_WAIT, "-t", table, "-D", chain, *rule)
         await self.apply(restore(chains, {}))
 
     async def _connect(self) -> None:
         for table, chain, rule in jumps():
-            there, _ = await run_command(self._program, *_WAIT, "-t", table, "-C", chain, *rule)
-            if there:
-                await self._do(self._program, *_WAIT, "-t", table, "-I", chain, *rule)
+            missing, _, _ = await capture(self._program, *_WAIT, "-t", table, "-C", chain, *rule)
+            if missing:
+                await output_of(self._program, *_WAIT, "-t", table, "-I", chain, *rule)
 
     async def _saved(self) -> str:
-        status, output, stderr = await capture(f"{self._program}-save")
-        if status:
-            raise IptablesError(stderr[:2000])
-        return output.decode("utf-8", "replace")
-
-    async def _do(self, *argv: str, stdin: str | None = None) -> None:
-        status, stderr = await run_command(*argv, stdin=stdin)
-        if status:
-            raise IptablesError(stderr[:2000] or f"{argv[0]} exited with status {status}")
+        return (await output_of(f"{self._program}-save")).decode("utf-8", "replace")

@@ -34,7 +34,7 @@ _GENERATION_ID = 1
 
 
 class NftError(Exception):
-    """nft refused the transaction; the text is its error message."""
+    """A program of the packet filter has refused; the text is its error message."""
 
 
 async def capture(*argv: str, stdin: str | None = None) -> tuple[int, bytes, str]:
@@ -46,10 +46,12 @@ async def capture(*argv: str, stdin: str | None = None) -> tuple[int, bytes, str
         return await programs.run(argv, stdin.encode() if stdin is not None else None)
 
 
-async def run_command(*argv: str, stdin: str | None = None) -> tuple[int, str]:
-    """Run a program to completion. Returns its exit status and stderr. Raises OSError, TimeoutError."""
-    status, _, stderr = await capture(*argv, stdin=stdin)
-    return status, stderr
+async def output_of(*argv: str, stdin: str | None = None, error: type[Exception] = NftError) -> bytes:
+    """Run a program that must succeed. Raises `error` with its message, OSError, TimeoutError."""
+    status, output, stderr = await capture(*argv, stdin=stdin)
+    if status:
+        raise error(stderr[:2000] or f"{argv[0]} exited with status {status}")
+    return output
 
 
 def read_generation() -> bytes | None:
@@ -67,8 +69,6 @@ def read_generation() -> bytes | None:
 
 class Nft:
     """Programs one table in the network namespace of this process."""
-
-    mode = "nftables"
 
     def __init__(self, table: str = TABLE) -> None:
         self._table = table
@@ -111,9 +111,7 @@ class Nft:
 
     async def apply(self, transaction: str) -> None:
         """Run a transaction. Raises NftError; then nothing has changed."""
-        status, stderr = await run_command("nft", "-f", "-", stdin=transaction)
-        if status:
-            raise NftError(stderr[:2000] or f"nft exited with status {status}")
+        await output_of("nft", "-f", "-", stdin=transaction)
 
     async def inventory(self) -> Inventory | None:
         """The content of our table; None when there is no table or it cannot be read."""

@@ -24,10 +24,6 @@ NEEDED = {
 STRICT_ARP = {"conf/all/arp_ignore": "1", "conf/all/arp_announce": "2"}
 
 
-class IpvsError(NftError):
-    """ipvsadm or ip refused; the text is its error message."""
-
-
 class Ipvs:
     """The back end of mode ipvs.
 
@@ -111,7 +107,7 @@ async def _recorded() -> set[ServiceKey]:
     try:
         return set() if status else servers.keys_in(output)
     except (ValueError, KeyError) as error:
-        raise IpvsError(f"nft list map {SERVICE_IPS}: {error}") from None
+        raise NftError(f"nft list map {SERVICE_IPS}: {error}") from None
 
 
 async def _listed() -> dict[ServiceKey, servers.Virtual]:
@@ -127,5 +123,5 @@ async def _run(*argv: str, stdin: str | None = None) -> str:
     """The output of a program. The status of `ipvsadm --restore` is only that of its last line."""
     status, output, stderr = await capture(*argv, stdin=stdin)
     if status or (stderr and stdin):
-        raise IpvsError(f"{argv[0]}: {stderr[:2000] or f'exited with status {status}'}")
+        raise NftError(f"{argv[0]}: {stderr[:2000] or f'exited with status {status}'}")
     return output.decode("utf-8", "replace")

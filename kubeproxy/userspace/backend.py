@@ -33,8 +33,6 @@ class Userspace:
     The addresses stay afterwards, so that clients get a refusal and no timeout.
     """
 
-    mode = "userspace"
-
     def __init__(
         self, settings: Settings, *, addresses: Addresses | None = None, clock: Clock | None = None
     ) -> None:
