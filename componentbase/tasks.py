@@ -196,7 +196,7 @@ async def all_of(works: Iterable[Coroutine[Any, Any, None]]) -> None:
         raise failures.exceptions[0] from None
 
 
-async def until_one_returns(*works: Coroutine[Any, Any, None]) -> None:
+async def until_one_returns(*works: Coroutine[Any, Any, object]) -> None:
     """Run coroutines concurrently until one returns, and cancel the others. Raises errors as a group.
 
     A coroutine that stops its task group by an exception would leave objects for the garbage collector.

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
+from collections.abc import Callable, Coroutine
 from pathlib import Path
+from typing import Any
 
-from componentbase.clock import Clock
+from componentbase.clock import Clock, RealClock
 from componentbase.tlsutil import read_files
 from pki.kubeconfig import Kubeconfig, KubeconfigError, load
 
@@ -35,6 +38,23 @@ async def replaced(path: Path, clock: Clock, interval: float = INTERVAL) -> None
         if now != before:
             return
         files, unchanged = [file for file in (path, now.ca_file, *now.user_files) if file], content
+
+
+async def reconnecting(kubeconfig: str, serve: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    """Run `serve` until it returns. It begins again whenever the kubeconfig is replaced."""
+    if not kubeconfig:
+        await serve()
+        return
+    while True:
+        async with asyncio.TaskGroup() as group:
+            serving = group.create_task(serve(), name="serve")
+            watching = group.create_task(replaced(Path(kubeconfig), RealClock()), name="kubeconfig")
+            await asyncio.wait([serving, watching], return_when=asyncio.FIRST_COMPLETED)
+            if serving.done():
+                watching.cancel()
+                return
+            log.info("the kubeconfig was replaced, connecting anew")
+            serving.cancel()
 
 
 def _usable(path: Path) -> Kubeconfig | None:

@@ -28,7 +28,7 @@ from componentbase.http import server
 from componentbase.zpages import COMMON, Pages, WithPages
 from kubeclient import transport
 from kubeclient.informer import InformerFactory
-from kubeclient.reload import replaced
+from kubeclient.reload import reconnecting
 from kubeclient.resources import SERVICECIDRS
 from kubeclient.rest import NotInCluster, RestClient
 from kubeproxy import backends, bridgefilter, conntrack, iptables, metrics
@@ -122,7 +122,7 @@ async def _run_with_present_addresses(config: Config, kubeconfig: str, node: str
         if config.node_port_addresses == (PRIMARY,):
             served = {settings.family: settings.node_port_networks for settings in modes}
             serve = partial(_until_addresses_change, serve, config, kubeconfig, node, served)
-        await _reconnecting(kubeconfig, serve)
+        await reconnecting(kubeconfig, serve)
 
 
 async def _until_addresses_change(
@@ -171,24 +171,7 @@ async def run_policies(config: Config, kubeconfig: str, node: str, metrics_port:
                 serving = server.serve(PolicyHealth(agent), host="127.0.0.1", port=metrics_port)
                 group.create_task(serving, name="metrics")
 
-    await _reconnecting(kubeconfig, enforce)
-
-
-async def _reconnecting(kubeconfig: str, serve: Serve) -> None:
-    """Run `serve` until it returns. It begins again whenever the kubeconfig is replaced."""
-    if not kubeconfig:
-        await serve()
-        return
-    while True:
-        async with asyncio.TaskGroup() as group:
-            serving = group.create_task(serve(), name="serve")
-            watching = group.create_task(replaced(Path(kubeconfig), RealClock()), name="kubeconfig")
-            await asyncio.wait([serving, watching], return_when=asyncio.FIRST_COMPLETED)
-            if serving.done():
-                watching.cancel()
-                return
-            logger.info("the kubeconfig was replaced, connecting anew")
-            serving.cancel()
+    await reconnecting(kubeconfig, enforce)
 
 
 def _proxy(factory: InformerFactory, node: str, config: Config, settings: Settings, mode: Mode) -> Proxy:

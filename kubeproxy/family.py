@@ -48,6 +48,19 @@ def of_address(address: str) -> IPFamily:
     return IPV6 if ":" in address else IPV4
 
 
+def within(ip: str, networks: Iterable[str]) -> bool:
+    address = ipaddress.ip_address(ip)
+    return any(address in _network(each) for each in networks)
+
+
+def serves_node_ports(ip: str, networks: tuple[str, ...]) -> bool:
+    """True if this IPv4 address of the node is not a loopback, and is within nodePortAddresses."""
+    return not within(ip, (IPV4.loopback,)) and (not networks or within(ip, networks))
+
+
+_network = lru_cache(maxsize=4096)(ipaddress.ip_network)
+
+
 @lru_cache(maxsize=65536)
 def _version_of(text: str) -> int | None:
     try:

@@ -224,18 +224,12 @@ def _slot_changes(
     for key, target in new.items():
         if old.get(key) != target:
             fresh[key.protocol].append(f"{_slot(key)} : {target.ip} . {target.port}")
-    return (
-        [
-            line
-            for protocol, items in stale.items()
-            for line in _elements(table, "delete", SLOT_MAPS[protocol], items)
-        ],
-        [
-            line
-            for protocol, items in fresh.items()
-            for line in _elements(table, "add", SLOT_MAPS[protocol], items)
-        ],
-    )
+    deletions: list[str] = []
+    additions: list[str] = []
+    for protocol, name in SLOT_MAPS.items():
+        deletions += _elements(table, "delete", name, stale[protocol])
+        additions += _elements(table, "add", name, fresh[protocol])
+    return deletions, additions
 
 
 def _slot(key: SlotKey) -> str:

@@ -11,6 +11,7 @@ from apimachinery.api import Node
 from apimachinery.errors import StatusError
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
+from componentbase.tasks import until_one_returns
 from kubeclient.informer import Informer
 from kubeclient.resources import NODES
 from kubeclient.rest import ConnectionFailed, RestClient
@@ -61,7 +62,4 @@ async def wait_for_change(client: RestClient, name: str, served: Mapping[IPFamil
 
     informer: Informer[Node] = Informer(client, NODES, field_selector=f"metadata.name={name}")
     informer.add_handler(compare, lambda _, new: compare(new))
-    async with asyncio.TaskGroup() as group:
-        watching = group.create_task(informer.run(), name="primary-address")
-        await changed.wait()
-        watching.cancel()
+    await until_one_returns(informer.run(), changed.wait())

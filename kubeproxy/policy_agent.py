@@ -167,11 +167,7 @@ class PolicyAgent:
         """Wait before the next attempt to read the API, unless a pod waits for that."""
         self._gate.report_failure(of_kernel=False)
         self._gate.is_asked.clear()
-
-        async def asked() -> None:
-            await self._gate.is_asked.wait()
-
-        await until_one_returns(self._clock.sleep(seconds), asked())
+        await until_one_returns(self._clock.sleep(seconds), self._gate.is_asked.wait())
 
     def _compile(
         self, policies: list[NetworkPolicy], family: IPFamily, *, is_awaited: bool
@@ -269,9 +265,7 @@ class PolicyAgent:
         return {o.name(each): o.labels(each) for each in self._factory.informer(NAMESPACES).store.list()}
 
     def _pod_ranges(self) -> list[str]:
-        node = self._nodes.store.get(self._node)
-        spec = (node.get("spec") or {}) if node else {}
-        return [each for each in spec.get("podCIDRs") or [spec.get("podCIDR", "")] if each]
+        return o.pod_cidrs(self._nodes.store.get(self._node) or {})
 
     def _role_of(self, new: NewPod) -> policy.Role:
         pod = policy.Pod(new.namespace, new.name, new.ip, new.labels, self._node)

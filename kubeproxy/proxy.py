@@ -11,7 +11,7 @@ from typing import Any, Protocol
 
 from apimachinery.api import EndpointSlice, Node, Service, ServiceCIDR
 from apimachinery.ipfamilies import host_port
-from apimachinery.objects import key
+from apimachinery.objects import is_terminating, key
 from componentbase.clock import RealClock
 from componentbase.failures import Contained
 from componentbase.log import V2, V3
@@ -113,7 +113,6 @@ class Proxy:
             sync_period=sync_period,
             on_failure=self._metrics.failures.inc,
         )
-        self._ports: list[ServicePort] = []
         self._cache: dict[str, tuple[Signature, list[tuple[ServicePort, Fragment]]]] = {}
         self.last_synced = 0.0
         self.on_synced: list[Callable[[dict[int, HealthCheck]], None]] = []
@@ -187,7 +186,7 @@ class Proxy:
             return True
         taints = node.get("spec", {}).get("taints") or []
         doomed = any(each.get("key") == AUTOSCALER_TAINT for each in taints)
-        return not doomed and not node["metadata"].get("deletionTimestamp")
+        return not doomed and not is_terminating(node)
 
     async def run(self) -> None:
         """Program rules until cancelled. The rules stay when the process exits, so connections continue."""
@@ -220,7 +219,7 @@ class Proxy:
         if self._flows:
             self._flows.note_rules(ports, is_full=is_full)
             await self._flows.clean_if_due()
-        self._ports = ports
+        self._metrics.count_ports(ports)
         checks = health_checks(ports)
         for notify in self.on_synced:
             notify(checks)
@@ -238,7 +237,6 @@ class Proxy:
         self._metrics.sync_seconds.observe(seconds)
         (self._metrics.full_sync_seconds if is_full else self._metrics.partial_sync_seconds).observe(seconds)
         self._metrics.last_synced.set(self.last_synced)
-        self._metrics.count_ports(self._ports)
         for _ in range(triggers):
             self._metrics.programming_seconds.observe(
                 max(0.0, self.last_synced - self._trigger_times.popleft())

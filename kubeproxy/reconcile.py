@@ -72,11 +72,7 @@ class Reconciler:
         Nothing is programmed before all objects have been listed: rules from incomplete data would remove
         services that still exist.
         """
-        while not factory.synced:
-            try:
-                await factory.wait_synced(30)
-            except TimeoutError as error:
-                log.warning("still waiting: %s", error)
+        await factory.until_synced(self._what)
         log.info("Caches are synced", extra={"controller": self._what})
         self.touch()
         self._next_comparison = self._clock.monotonic() + self._sync_period

@@ -5,12 +5,11 @@ The tests of the compiler use it, and it can show a user what happens to a conne
 
 from __future__ import annotations
 
-import ipaddress
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
 from kubeproxy import rules as r
-from kubeproxy.family import FAMILIES
+from kubeproxy.family import FAMILIES, within
 from kubeproxy.rules import AddressKey, Chain, Key, PortKey, Rule, RuleSet, ServiceKey, SlotKey
 
 
@@ -104,9 +103,9 @@ class Tracer:
     def _holds(self, match: r.Match, packet: Packet) -> bool:
         match match:
             case r.SourceIn(networks, negate):
-                return _within(packet.source, networks) != negate
+                return within(packet.source, networks) != negate
             case r.DestinationIn(networks, negate):
-                return _within(packet.destination, networks) != negate
+                return within(packet.destination, networks) != negate
             case r.SourceInSet(name):
                 known = self._rules.sets[name].addresses
                 return packet.source in known or packet.source in self._memory.get(name, ())
@@ -115,7 +114,7 @@ class Tracer:
             case r.SourceIsHost():
                 return packet.source in self._host
             case r.DestinationIsHost():
-                return packet.destination in self._host or _within(packet.destination, _LOOPBACKS)
+                return packet.destination in self._host or within(packet.destination, _LOOPBACKS)
             case r.NewConnection():
                 return True
             case r.OpenConnection() | r.InvalidState() | r.OnBridge() | r.NeighbourDiscovery():
@@ -192,7 +191,3 @@ class Tracer:
         by_service: Key = ServiceKey(packet.destination, packet.protocol, packet.port)
         verdict = elements.get(by_service)
         return elements.get(PortKey(packet.protocol, packet.port)) if verdict is None else verdict
-
-
-def _within(address: str, networks: tuple[str, ...]) -> bool:
-    return any(ipaddress.ip_address(address) in ipaddress.ip_network(each) for each in networks)

@@ -8,7 +8,6 @@ and a node port is one virtual server for each address of the node. IPVS neither
 
 from __future__ import annotations
 
-import ipaddress
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import NamedTuple
@@ -24,6 +23,7 @@ from kubeproxy.compiler import (
     outside_pods,
     postrouting,
 )
+from kubeproxy.family import serves_node_ports, within
 from kubeproxy.model import Endpoint, ServicePort
 from kubeproxy.rules import (
     AddressSet,
@@ -128,7 +128,7 @@ def assemble(fragments: Iterable[Plan], settings: Settings) -> Plan:
 
 def tables(plan: Plan, own: Collection[str], settings: Settings) -> Tables:
     """The plan on a node with the addresses `own`."""
-    hosts = sorted(ip for ip in own if _has_node_ports(ip, settings))
+    hosts = sorted(ip for ip in own if serves_node_ports(ip, settings.node_port_networks))
     frontends = assemble(_on_the_node(plan, hosts), settings)
     servers = {key: frontend for key, frontend in frontends.items() if not _is_loopback(key.ip)}
     bound = frozenset(key.ip for key in servers) - set(own)
@@ -160,20 +160,12 @@ def _is_loopback(ip: str) -> bool:
     return ip.startswith("127.")
 
 
-def _has_node_ports(ip: str, settings: Settings) -> bool:
-    return not _is_loopback(ip) and _is_within(ip, settings.node_port_networks or ("0.0.0.0/0",))
-
-
-def _is_within(ip: str, networks: Iterable[str]) -> bool:
-    return any(ipaddress.IPv4Address(ip) in ipaddress.IPv4Network(each) for each in networks)
-
-
 def _admitted(
     key: ServiceKey, ranges: tuple[str, ...], own: Collection[str], settings: Settings
 ) -> tuple[str, ...]:
     """The host sends from the load balancer's address. So that is a source too if the node is in a range."""
-    node = (ip for ip in own if not _is_loopback(ip) and not _is_within(ip, settings.cluster_cidrs))
-    if any(_is_within(ip, ranges) for ip in node) and not _is_within(key.ip, ranges):
+    node = (ip for ip in own if not _is_loopback(ip) and not within(ip, settings.cluster_cidrs))
+    if any(within(ip, ranges) for ip in node) and not within(key.ip, ranges):
         return (*ranges, f"{key.ip}/32")
     return ranges
 

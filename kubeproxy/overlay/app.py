@@ -21,10 +21,9 @@ from apimachinery.api import Node
 from componentbase import flags, tasks, version
 from componentbase import log as logs
 from componentbase.backoff import Backoff
-from componentbase.clock import RealClock
 from componentbase.tasks import wait_at_most
 from kubeclient.informer import InformerFactory
-from kubeclient.reload import replaced
+from kubeclient.reload import reconnecting
 from kubeclient.resources import NODES
 from kubeclient.rest import RestClient
 from kubeproxy.overlay.device import Device
@@ -90,12 +89,12 @@ async def run(
     kubeconfig: str, device: Device, ends: Sequence[str] = (), cni: CniConfig | None = None
 ) -> None:
     """Run until cancelled. When the kubeconfig is replaced, the connection is opened again."""
-    while True:
-        async with RestClient.connect(kubeconfig, user_agent=AGENT) as client, asyncio.TaskGroup() as group:
-            keeping = group.create_task(Controller(client, device, ends, cni).run(), name="controller")
-            await (replaced(Path(kubeconfig), RealClock()) if kubeconfig else keeping)
-            log.info("the kubeconfig was replaced, connecting anew")
-            keeping.cancel()
+
+    async def serve() -> None:
+        async with RestClient.connect(kubeconfig, user_agent=AGENT) as client:
+            await Controller(client, device, ends, cni).run()
+
+    await reconnecting(kubeconfig, serve)
 
 
 class Controller:
@@ -115,11 +114,7 @@ class Controller:
         """Run until cancelled. Nothing is changed before all Nodes have been listed."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._factory.run(), name="informers")
-            while not self._factory.synced:
-                try:
-                    await self._factory.wait_synced(PERIOD)
-                except TimeoutError as error:
-                    log.warning("still waiting: %s", error)
+            await self._factory.until_synced(AGENT)
             backoff = Backoff(1.0, PERIOD)
             while True:
                 self._changed.clear()

@@ -7,13 +7,12 @@ kernel refuses connections, as the rules of other modes do.
 
 from __future__ import annotations
 
-import ipaddress
 from collections.abc import Iterable, Mapping, Set
 from dataclasses import dataclass, field, replace
-from functools import lru_cache
 from typing import NamedTuple
 
 from kubeproxy.compiler import Settings
+from kubeproxy.family import serves_node_ports, within
 from kubeproxy.model import Endpoint, ServicePort
 
 RELAYED = ("tcp", "udp")
@@ -133,7 +132,7 @@ def listeners(plan: Plan, own: Iterable[str], settings: Settings) -> dict[Fronte
     is also an endpoint of its service is left to that endpoint. No route leads to a frontend: a
     relay could call itself in a loop, while rules translate only once.
     """
-    hosts = [ip for ip in own if _serves_node_ports(ip, settings.node_port_networks)]
+    hosts = [ip for ip in own if serves_node_ports(ip, settings.node_port_networks)]
     found = {frontend: route for frontend, route in plan.routes.items() if frontend.ip != NODE}
     for frontend, route in plan.routes.items():
         for ip in hosts if frontend.ip == NODE else ():
@@ -183,17 +182,3 @@ def eligible(route: Route, client: str, own: Iterable[str], settings: Settings) 
     if client in own or within(client, ("127.0.0.0/8", *settings.cluster_cidrs)):
         return route.inside
     return route.outside
-
-
-def within(ip: str, networks: Iterable[str]) -> bool:
-    address = ipaddress.IPv4Address(ip)
-    return any(address in _network(each) for each in networks)
-
-
-def _serves_node_ports(ip: str, networks: tuple[str, ...]) -> bool:
-    return not within(ip, ("127.0.0.0/8",)) and (not networks or within(ip, networks))
-
-
-@lru_cache(maxsize=4096)
-def _network(text: str) -> ipaddress.IPv4Network:
-    return ipaddress.IPv4Network(text)

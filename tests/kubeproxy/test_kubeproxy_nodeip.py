@@ -11,6 +11,7 @@ import pytest
 
 from apimachinery import errors
 from componentbase import virtualtime
+from kubeclient import reload
 from kubeproxy import app, nodeip, options
 from kubeproxy.config import PRIMARY, ConfigError
 from tests.kubeclient.fakeapi import running
@@ -48,7 +49,7 @@ def test_node_ports_follow_the_primary_address(monkeypatch: pytest.MonkeyPatch, 
         served.extend(settings.node_port_networks)
         await asyncio.Event().wait()
 
-    monkeypatch.setattr(app, "replaced", lambda *_: asyncio.Event().wait())
+    monkeypatch.setattr(reload, "replaced", lambda *_: asyncio.Event().wait())
     monkeypatch.setattr(app, "_serve", serve)
     monkeypatch.setattr(app, "_enable_forwarding", Mock())
 

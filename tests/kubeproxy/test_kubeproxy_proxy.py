@@ -16,10 +16,11 @@ from apimachinery.objects import format_time
 from componentbase import virtualtime
 from componentbase.log import V2, V3
 from kubeclient.informer import InformerFactory
+from kubeclient.reload import reconnecting
 from kubeclient.resources import SERVICECIDRS
 from kubeclient.triggertime import ANNOTATION
 from kubeproxy import conntrack
-from kubeproxy.app import Healthz, Metrics, _reconnecting
+from kubeproxy.app import Healthz, Metrics
 from kubeproxy.compiler import Settings
 from kubeproxy.proxy import Proxy
 from tests.kubeclient.fakeapi import FakeApi, running
@@ -342,5 +343,5 @@ def test_a_service_that_cannot_be_read_costs_no_other_its_rules(caplog: pytest.L
 
 
 def test_a_proxy_in_a_pod_does_not_complain_about_a_kubeconfig(caplog: pytest.LogCaptureFixture) -> None:
-    virtualtime.run(_reconnecting("", lambda: asyncio.sleep(600)))
+    virtualtime.run(reconnecting("", lambda: asyncio.sleep(600)))
     assert "kubeconfig" not in caplog.text

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import AsyncMock
 
 from componentbase import virtualtime
 from componentbase.tasks import Background
@@ -23,7 +24,7 @@ def test_only_a_sync_that_changed_rules_delays_the_next() -> None:
 
     async def scenario() -> None:
         async with Background("test") as tasks:
-            tasks.spawn("loop", reconciler.run(cast("Any", SimpleNamespace(synced=True))))
+            tasks.spawn("loop", reconciler.run(cast("Any", SimpleNamespace(until_synced=AsyncMock()))))
             for _ in range(10):
                 reconciler.touch()
                 await clock.settle()
@@ -49,7 +50,7 @@ def test_constant_changes_do_not_put_off_the_comparison() -> None:
 
     async def scenario() -> None:
         async with Background("test") as tasks:
-            tasks.spawn("loop", reconciler.run(cast("Any", SimpleNamespace(synced=True))))
+            tasks.spawn("loop", reconciler.run(cast("Any", SimpleNamespace(until_synced=AsyncMock()))))
             await asyncio.sleep(100)
 
     virtualtime.run(scenario(), clock)
