@@ -1,4 +1,4 @@
-"""Inspects directories: whether they are empty, and how much they hold."""
+"""Inspects directories and files: whether they are empty, and what they hold."""
 
 from __future__ import annotations
 
@@ -34,3 +34,21 @@ def tree_size(root: Path) -> int:
 def count_inodes(root: Path) -> int:
     """The number of files and directories at and below `root`. Blocking."""
     return sum(1 + len(names) for _, _, names in os.walk(root))
+
+
+def read_text(path: str | Path) -> str:
+    """The text of a small file, such as one of the kernel; "" if it cannot be read. Blocking."""
+    try:
+        return Path(path).read_text(errors="replace").strip()
+    except OSError:  # the cgroup or process is gone, or the kernel lacks the feature
+        return ""
+
+
+def read_tail(path: Path, size: int) -> bytes:
+    """The last `size` bytes of a file; none if it cannot be read. Blocking."""
+    try:
+        with path.open("rb") as file:
+            file.seek(max(0, file.seek(0, os.SEEK_END) - size))
+            return file.read(size)
+    except OSError:
+        return b""

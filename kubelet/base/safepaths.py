@@ -12,6 +12,7 @@ import errno
 import os
 import stat
 from collections.abc import Iterator
+from pathlib import Path
 
 LINKS = 40  # the kernel's limit (path_resolution(7))
 NOT_FOLLOWED = os.O_NOFOLLOW | os.O_CLOEXEC
@@ -72,6 +73,17 @@ def resolve(root: int, path: str, *, as_root: bool = False, make: str = "", mode
     finally:
         for descriptor in held:
             os.close(descriptor)
+
+
+@contextlib.contextmanager
+def resolved(root: Path, path: str, *, as_root: bool = False) -> Iterator[Path]:
+    """Open `path` below the directory `root` like `resolve`. The yielded path leads to that open file."""
+    with opened(root) as directory:
+        descriptor = resolve(directory, path, as_root=as_root)
+    try:
+        yield Path(by_descriptor(descriptor))
+    finally:
+        os.close(descriptor)
 
 
 def _parts(path: str) -> list[str]:

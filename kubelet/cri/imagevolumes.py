@@ -10,12 +10,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
-import os
 from collections.abc import Awaitable, Callable, Iterable
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from apimachinery import strictpath
 from componentbase import linux
 from componentbase.mountinfo import mounted_below, unmount
 from kubelet.base import safepaths
@@ -91,7 +91,7 @@ class ImageVolumes:
         """Unmount the images of a sandbox that was removed. Idempotent. Raises `RuntimeFailure`."""
         directory = self._root / sandbox
         try:
-            for path in await asyncio.to_thread(_entries, directory):
+            for path in await asyncio.to_thread(strictpath.glob, directory, "*"):
                 await asyncio.to_thread(unmount, path)
                 await self._remove(path)
                 await asyncio.to_thread(path.rmdir)
@@ -106,20 +106,12 @@ def part_of(path: Path, sub: str) -> str:
 
     The result stays valid because nobody writes to these files.
     """
-    with safepaths.opened(path) as root:
-        found = safepaths.resolve(root, sub, as_root=True)
-    try:
-        return str(Path(safepaths.by_descriptor(found)).readlink())
-    finally:
-        os.close(found)
+    with safepaths.resolved(path, sub, as_root=True) as found:
+        return str(found.readlink())
 
 
 def _key(path: Path) -> str:
     return f"image-volume/{path.parent.name}/{path.name}"
-
-
-def _entries(directory: Path) -> list[Path]:
-    return list(directory.iterdir()) if directory.exists() else []
 
 
 def _mount(mounts: Iterable[snapshots.SnapshotMount], path: Path) -> None:

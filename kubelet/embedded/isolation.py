@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import linux
+from kubelet.base.directories import read_tail
 from kubelet.embedded import rootfs, seccomp
 from kubelet.linux import cgroups
 from kubelet.linux.capabilities import CAPABILITIES, bounding_set, missing
@@ -126,10 +127,8 @@ def cause_in(log: Path, user: str = "") -> str:
 
     `user` is the one that its pod or image names, unless that is root.
     """
-    with contextlib.suppress(OSError), log.open("rb") as file:
-        file.seek(max(0, file.seek(0, os.SEEK_END) - TAIL))
-        if WANTS_USERS.search(file.read()):
-            return f"It seems to need another user, but {ONE_IDENTITY}"
+    if WANTS_USERS.search(read_tail(log, TAIL)):
+        return f"It seems to need another user, but {ONE_IDENTITY}"
     return f"It should have run as user {user}, but {ONE_IDENTITY}" if user else ""
 
 

@@ -14,6 +14,7 @@ from collections import Counter
 from collections.abc import Mapping
 from pathlib import Path
 
+from kubelet.base.directories import read_text
 from kubelet.linux import cgroups
 
 PROC = Path("/proc")
@@ -95,13 +96,6 @@ _DISK_COLUMNS = {
 }
 
 
-def _text(path: Path) -> str:
-    try:
-        return path.read_text(errors="replace")
-    except OSError:  # the cgroup or process is gone, or the controller is off
-        return ""
-
-
 def _numbers(text: str) -> dict[str, int]:
     """The numbers of a file by the word in front of them; "" is the key of one that stands alone."""
     rows = (["", *line.split()][-2:] for line in text.splitlines())
@@ -115,7 +109,7 @@ def of_group(path: str, mount: Path = cgroups.MOUNT, *, only: str = "") -> Accou
     if only:
         table = {only: table[only]}
     files = {
-        name: _numbers(_text(mount / name[0] / path / name[1]))
+        name: _numbers(read_text(mount / name[0] / path / name[1]))
         for name in {row[:2] for row in table.values()}
     }
     found: Account = {
@@ -124,7 +118,7 @@ def of_group(path: str, mount: Path = cgroups.MOUNT, *, only: str = "") -> Accou
         if files[controller, file].get(key, NO_LIMIT) < NO_LIMIT
     }
     if unified and not only:
-        pairs = zip(("quota", "period"), _text(mount / path / "cpu.max").split(), strict=False)
+        pairs = zip(("quota", "period"), read_text(mount / path / "cpu.max").split(), strict=False)
         found |= {name: int(word) for name, word in pairs if word.isdigit()}
     if "weight" in found:
         found["shares"] = 2 + (found.pop("weight") - 1) * 262_142 // 9999
@@ -141,7 +135,7 @@ def processes(path: str, mount: Path = cgroups.MOUNT) -> Account:
     file = mount / ("" if cgroups.version(mount) == 2 else "memory") / path.strip("/") / "cgroup.procs"
     if not file.exists():
         return {}
-    members, targets = _text(file).split(), []
+    members, targets = read_text(file).split(), []
     for process in members:
         with contextlib.suppress(OSError):  # the process has exited
             for descriptor in (PROC / process / "fd").iterdir():
@@ -149,7 +143,9 @@ def processes(path: str, mount: Path = cgroups.MOUNT) -> Account:
                     targets.append(str(descriptor.readlink()))
     sockets = sum(each.startswith("socket:") for each in targets)
     found: Account = {"processes": len(members), "descriptors": len(targets), "sockets": sockets}
-    if members and (limit := re.search(r"^Max open files +(\d+)", _text(PROC / members[0] / "limits"), re.M)):
+    if members and (
+        limit := re.search(r"^Max open files +(\d+)", read_text(PROC / members[0] / "limits"), re.M)
+    ):
         found["descriptor_limit"] = int(limit[1])
     return found
 
@@ -158,11 +154,11 @@ def disks(path: str, mount: Path = cgroups.MOUNT) -> dict[str, Account]:
     """The bytes and operations that a cgroup has read and written, by the number of the device."""
     found: dict[str, Account] = {}
     if cgroups.version(mount) == 2:
-        for device, *fields in map(str.split, _text(mount / path.strip("/") / "io.stat").splitlines()):
+        for device, *fields in map(str.split, read_text(mount / path.strip("/") / "io.stat").splitlines()):
             found[device] = {k: int(v) for k, _, v in (each.partition("=") for each in fields) if v.isdigit()}
         return found
     for file, unit in (("io_service_bytes", "bytes"), ("io_serviced", "ios")):
-        text = _text(mount / "blkio" / path.strip("/") / f"blkio.throttle.{file}_recursive")
+        text = read_text(mount / "blkio" / path.strip("/") / f"blkio.throttle.{file}_recursive")
         for device, *rest in map(str.split, text.splitlines()):
             if len(rest) == 2 and rest[0] in ("Read", "Write"):
                 found.setdefault(device, {})[rest[0][0].lower() + unit] = int(rest[1])
@@ -171,7 +167,7 @@ def disks(path: str, mount: Path = cgroups.MOUNT) -> dict[str, Account]:
 
 def block_device(number: str) -> Account:
     """The operations of a whole block device, such as 8:0, and their duration. Empty for any other device."""
-    for row in map(str.split, _text(PROC / "diskstats").splitlines()):
+    for row in map(str.split, read_text(PROC / "diskstats").splitlines()):
         if ":".join(row[:2]) == number:
             return {name: int(row[column]) * unit for name, (column, unit) in _DISK_COLUMNS.items()}
     return {}
@@ -180,7 +176,7 @@ def block_device(number: str) -> Account:
 def network(process: str = "self") -> dict[str, dict[str, int]]:
     """The counters of the interfaces that a process sees, without loopback and the pods' ends on a node."""
     found = {}
-    for line in _text(PROC / process / "net/dev").splitlines()[2:]:
+    for line in read_text(PROC / process / "net/dev").splitlines()[2:]:
         name, _, rest = line.strip().partition(":")
         if name != "lo" and not name.startswith("veth"):
             counts = rest.split()
@@ -199,13 +195,13 @@ def network_of_pod(path: str) -> dict[str, dict[str, int]]:
 def processes_of_pod(path: str) -> list[str]:
     """The ids of the processes below a pod's cgroup."""
     directory = cgroups.MOUNT / ("" if cgroups.version() == 2 else "memory") / path.strip("/")
-    return [pid for file in directory.glob("*/cgroup.procs") for pid in _text(file).split()]
+    return [pid for file in directory.glob("*/cgroup.procs") for pid in read_text(file).split()]
 
 
 def group_of_process(process: str) -> str:
     """The cgroup that counts the memory of a process; "" if the process is not visible."""
     paths = {}
-    for line in _text(PROC / process / "cgroup").splitlines():
+    for line in read_text(PROC / process / "cgroup").splitlines():
         _, controllers, path = line.split(":", 2)
         paths[controllers] = path
     return paths.get("memory") or paths.get("", "")  # version 2 names no controllers
@@ -234,13 +230,13 @@ def of_node(root: str, mount: Path = cgroups.MOUNT) -> Account:
         own = of_group(root, mount)
         if not own:
             return _of_processes()
-        if "working_set" in own and f":{root.rstrip('/')}/" in _text(PROC / "self/cgroup"):
+        if "working_set" in own and f":{root.rstrip('/')}/" in read_text(PROC / "self/cgroup"):
             return own
     if _is_part_of_a_machine(mount):
         return of_group("/", mount)
-    ticks = [int(word) for word in _text(PROC / "stat").split("\n", 1)[0].split()[1:9]]
-    memory = _kibibytes(PROC / "meminfo")
-    events = _numbers(_text(PROC / "vmstat"))
+    ticks = [int(word) for word in read_text(PROC / "stat").split("\n", 1)[0].split()[1:9]]
+    memory = kibibytes(PROC / "meminfo")
+    events = _numbers(read_text(PROC / "vmstat"))
     return {
         "rss": memory.get("AnonPages", 0),
         "swap": memory.get("SwapTotal", 0) - memory.get("SwapFree", 0),
@@ -267,12 +263,12 @@ def _of_processes() -> Account:
     """The sum over all visible processes. Parents have the CPU time of those that have exited."""
     total: Counter[str] = Counter()
     for directory in PROC.glob("[0-9]*"):
-        total["ticks"] += sum(map(int, _text(directory / "stat").rpartition(")")[2].split()[11:15]))
-        total["memory"] += _kibibytes(directory / "smaps_rollup").get("Pss", 0)
+        total["ticks"] += sum(map(int, read_text(directory / "stat").rpartition(")")[2].split()[11:15]))
+        total["memory"] += kibibytes(directory / "smaps_rollup").get("Pss", 0)
     return {"cpu": total["ticks"] / os.sysconf("SC_CLK_TCK"), "working_set": total["memory"]}
 
 
-def _kibibytes(file: Path) -> Mapping[str, int]:
+def kibibytes(file: Path) -> Mapping[str, int]:
     """The lines `Name: 1 kB` of a file, in bytes."""
-    rows = (line.split() for line in _text(file).splitlines())
+    rows = (line.split() for line in read_text(file).splitlines())
     return {row[0].rstrip(":"): int(row[1]) * 1024 for row in rows if row[-1:] == ["kB"]}

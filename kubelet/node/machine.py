@@ -10,10 +10,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from kubelet.base.directories import read_text
 from kubelet.cri.interface import Filesystems
+from kubelet.linux.accounting import kibibytes
 from kubelet.pods.isolation import SecurityModules
 from ociimage import platforms
 
+MEMINFO = Path("/proc/meminfo")
 PID_LIMITS = ("pid_max", "threads-max")
 
 
@@ -58,20 +61,8 @@ class Free:
     """The cgroup of all pods. Its limit is 0 if it is unknown."""
 
 
-def _meminfo() -> dict[str, int]:
-    pairs = (line.partition(":") for line in Path("/proc/meminfo").read_text().splitlines())
-    return {name: int(rest.split()[0]) * 1024 for name, _, rest in pairs}
-
-
-def _read(path: str, default: str = "") -> str:
-    try:
-        return Path(path).read_text().strip()
-    except OSError:
-        return default
-
-
 def _os_image() -> str:
-    for line in _read("/etc/os-release").splitlines():
+    for line in read_text("/etc/os-release").splitlines():
         if line.startswith("PRETTY_NAME="):
             return line.partition("=")[2].strip().strip('"')
     return "Linux"
@@ -80,7 +71,7 @@ def _os_image() -> str:
 def _cpu_groups(siblings: str) -> int:
     """The number of cores or of sockets that the usable CPUs belong to, or 0 if the kernel does not say."""
     files = (f"/sys/devices/system/cpu/cpu{cpu}/topology/{siblings}_list" for cpu in os.sched_getaffinity(0))
-    return len(set(map(_read, files)) - {""})
+    return len(set(map(read_text, files)) - {""})
 
 
 def close_to_others(root: Path) -> None:
@@ -99,7 +90,7 @@ def close_to_others(root: Path) -> None:
 def security_modules() -> SecurityModules:
     """The security modules that are enabled in the kernel."""
     return SecurityModules(
-        app_armor=_read("/sys/module/apparmor/parameters/enabled").startswith("Y"),
+        app_armor=read_text("/sys/module/apparmor/parameters/enabled").startswith("Y"),
         selinux=Path("/sys/fs/selinux/enforce").exists(),
     )
 
@@ -109,29 +100,29 @@ def inspect(root: Path) -> Machine:
     close_to_others(root)
     return Machine(
         cpus=len(os.sched_getaffinity(0)),
-        memory=_meminfo()["MemTotal"],
+        memory=kibibytes(MEMINFO)["MemTotal"],
         disk=shutil.disk_usage(root).total,
         inodes=os.statvfs(root).f_files,
-        machine_id=_read("/etc/machine-id"),
-        boot_id=_read("/proc/sys/kernel/random/boot_id"),
+        machine_id=read_text("/etc/machine-id"),
+        boot_id=read_text("/proc/sys/kernel/random/boot_id"),
         kernel=platform.release(),
         os_image=_os_image(),
         architecture=platforms.ours().architecture,
-        swap=_meminfo().get("SwapTotal", 0),
+        swap=kibibytes(MEMINFO).get("SwapTotal", 0),
         physical_cores=_cpu_groups("thread_siblings"),
         sockets=_cpu_groups("core_siblings"),
     )
 
 
 def max_pids() -> int:
-    return min(int(_read(f"/proc/sys/kernel/{name}", "4194304")) for name in PID_LIMITS)
+    return min(int(read_text(f"/proc/sys/kernel/{name}") or 4194304) for name in PID_LIMITS)
 
 
 def free(root: Path, disks: Filesystems | None = None) -> Free:
     """The free memory, disk space and process ids."""
-    running = _read("/proc/loadavg", "0 0 0 0/0 0").split()[3].partition("/")[2]
+    running = (read_text("/proc/loadavg") or "0 0 0 0/0 0").split()[3].partition("/")[2]
     left = Free(
-        memory=_meminfo()["MemAvailable"],
+        memory=kibibytes(MEMINFO)["MemAvailable"],
         disk=shutil.disk_usage(root).free,
         inodes=os.statvfs(root).f_favail,
         pids=int(running or 0),

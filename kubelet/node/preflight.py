@@ -9,6 +9,7 @@ from pathlib import Path
 
 from componentbase import wellknown
 from kubelet.base import defaults
+from kubelet.base.directories import read_text
 from kubelet.config.file import ConfigurationError, KubeletConfig
 from kubelet.linux import cgroups
 
@@ -27,7 +28,7 @@ def check(config: KubeletConfig, proc: Path = Path("/proc"), mount: Path = cgrou
         )
     _refuse_flex_volumes(Path(config.volume_plugin_dir))
     for name, wanted in wellknown.KUBELET_SYSCTLS.items() if config.protect_kernel_defaults else ():
-        found = _read(proc / "sys" / name)
+        found = read_text(proc / "sys" / name)
         if found != wanted:
             flag = name.replace("/", ".")
             raise ConfigurationError(f"protectKernelDefaults: {flag} is {found or 'absent'}, not {wanted}")
@@ -42,14 +43,7 @@ def _refuse_flex_volumes(directory: Path) -> None:
 
 def swap_is_on(proc: Path) -> bool:
     """True if the machine uses swap. The first line of the file is a heading."""
-    return len(_read(proc / "swaps").splitlines()) > 1
-
-
-def _read(path: Path) -> str:
-    try:
-        return path.read_text().strip()
-    except OSError:
-        return ""
+    return len(read_text(proc / "swaps").splitlines()) > 1
 
 
 def settle(config: KubeletConfig) -> None:

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from componentbase.clock import Clock
+from kubelet.base.directories import read_tail
 from kubelet.base.supervisor import reason
 from kubelet.cri.interface import NotFound, Runtime, RuntimeFailure, Unavailable
 from kubelet.cri.pb import api_pb2 as pb
@@ -197,12 +198,8 @@ class RuntimeCache:
     def _with_message(self, uid: str, view: ContainerView) -> ContainerView:
         """Add the termination message: from its file, or with FallbackToLogsOnError from the log's end."""
         path = self._message_file(uid, view.name, view.attempt)
-        try:
-            with path.open("rb") as file:  # the container may have written any amount: its end counts
-                file.seek(max(0, file.seek(0, 2) - MESSAGE_LIMIT))
-                text = file.read(MESSAGE_LIMIT).decode("utf-8", "replace")
-        except OSError:
-            text = ""
+        # The container may have written any amount: its end counts.
+        text = read_tail(path, MESSAGE_LIMIT).decode("utf-8", "replace")
         fallback = view.annotations.get(observed.MESSAGE_POLICY) == "FallbackToLogsOnError"
         if not text and fallback and view.exit_code != 0 and view.log_path:
             text = _log_tail(Path(view.log_path))
@@ -211,12 +208,6 @@ class RuntimeCache:
 
 def _log_tail(path: Path) -> str:
     """The last 80 lines of a log, but at most 2048 bytes, as in Kubernetes."""
-    try:
-        with path.open("rb") as file:
-            file.seek(0, 2)
-            file.seek(max(0, file.tell() - 16 * 1024))
-            tail = file.read().splitlines()[-80:]
-    except OSError:
-        return ""
+    tail = read_tail(path, 16 * 1024).splitlines()[-80:]
     text = b"\n".join(line.split(b" ", 3)[-1] for line in tail)
     return text[-2048:].decode("utf-8", "replace")

@@ -7,10 +7,10 @@ a file: `<service>`, `<service>.log` or `<service>/<service>.log`.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import html
 import os
 import re
-import stat
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -163,26 +163,11 @@ async def _journal(query: Query, services: Sequence[str]) -> AsyncIterator[bytes
 
 def _find(root: Path, service: str) -> int | None:
     """Open the log file of a service; None if it has none. Links must stay below `root`. Blocking."""
-    with safepaths.opened(root) as directory:
-        for name in (service, f"{service}.log", f"{service}/{service}.log"):
-            found = _open(directory, name)
-            if found is not None:
-                return found
+    for name in (service, f"{service}.log", f"{service}/{service}.log"):
+        with contextlib.suppress(OSError), safepaths.resolved(root, name) as file:
+            if file.is_file():
+                return os.open(file, os.O_RDONLY | os.O_CLOEXEC)
     return None
-
-
-def _open(directory: int, path: str) -> int | None:
-    """Open a regular file below a directory for reading; None for anything else."""
-    try:
-        descriptor = safepaths.resolve(directory, path)
-    except OSError:
-        return None
-    try:
-        if not stat.S_ISREG(os.fstat(descriptor).st_mode):
-            return None
-        return os.open(safepaths.by_descriptor(descriptor), os.O_RDONLY | os.O_CLOEXEC)
-    finally:
-        os.close(descriptor)
 
 
 async def _blocks(file: int, tail: int | None) -> AsyncIterator[bytes]:
@@ -233,19 +218,12 @@ class Served:
 
 def at(path: str, root: Path = ROOT) -> Served:
     """Open a file or list a directory below `root`. Links must stay there. Raises OSError. Blocking."""
-    with safepaths.opened(root) as directory:
-        descriptor = safepaths.resolve(directory, path)
-    try:
-        mode = os.fstat(descriptor).st_mode
-        if stat.S_ISREG(mode):
-            return Served(file=os.open(safepaths.by_descriptor(descriptor), os.O_RDONLY | os.O_CLOEXEC))
-        if not stat.S_ISDIR(mode):
+    with safepaths.resolved(root, path) as found:
+        if found.is_file():
+            return Served(file=os.open(found, os.O_RDONLY | os.O_CLOEXEC))
+        if not found.is_dir():
             raise FileNotFoundError(2, "not a file", path)
-        names = sorted(
-            entry.name + "/" * entry.is_dir() for entry in os.scandir(safepaths.by_descriptor(descriptor))
-        )
-    finally:
-        os.close(descriptor)
+        names = sorted(entry.name + "/" * entry.is_dir() for entry in os.scandir(found))
     links = "".join(f'<a href="{quote(name)}">{html.escape(name)}</a>\n' for name in names)
     return Served(listing=f"<!doctype html>\n<pre>\n{links}</pre>\n")
 

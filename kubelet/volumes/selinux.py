@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from apimachinery.podresources import containers_of
+from kubelet.base.directories import read_text
 from kubelet.objects.payload import VolumeError
 from kubelet.pods.security import selinux_options
 
@@ -66,9 +67,6 @@ def file_context(settings: Path = SETTINGS, enforce: Path = ENFORCE) -> str:
 
 
 def _values(file: Path) -> dict[str, str]:
-    try:
-        lines = file.read_text().splitlines()
-    except OSError:
-        return {}
+    lines = read_text(file).splitlines()
     pairs = (line.partition("=") for line in lines if not line.lstrip().startswith("#"))
     return {name.strip(): value.strip().strip('"') for name, _, value in pairs}

@@ -11,7 +11,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import os
 import threading
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -298,7 +297,4 @@ def _bind_directory(volume: PodVolume, options: list[str], path: Path, *, is_mou
 
 def _names_in(directory: Path) -> list[str]:
     """Listing a directory does not touch the mounts in it, which may hang."""
-    try:
-        return os.listdir(directory)  # noqa: PTH208
-    except (FileNotFoundError, NotADirectoryError):
-        return []
+    return [entry.name for entry in strictpath.glob(directory, "*")]
