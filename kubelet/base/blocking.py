@@ -9,12 +9,24 @@ import asyncio
 import threading
 import time
 from collections.abc import Callable
-from concurrent.futures import Future
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, TypeVar
 
 from componentbase.tasks import deadline
 
 Result = TypeVar("Result")
+
+
+async def in_own_thread(work: Callable[..., Result], *arguments: object) -> Result:
+    """Run work that takes minutes, or that leaves its thread in another namespace.
+
+    A few long calls would fill the pool of `asyncio.to_thread`, and stop all others.
+    """
+    thread = ThreadPoolExecutor(1)
+    try:
+        return await asyncio.get_running_loop().run_in_executor(thread, work, *arguments)
+    finally:
+        thread.shutdown(wait=False)
 
 
 class BlockingCalls:

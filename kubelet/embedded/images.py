@@ -6,12 +6,12 @@ for `ctr images import` (image-spec v1, "Image Layout").
 
 An unpacked tree never changes, because it is the lower layer of containers. If its image is removed or loaded
 again, it stays until the last of them has gone. Each tree has a lock of its own, so a large image holds up
-no other. The methods block.
+no other. The methods block. Those that may unpack an image, or wait for that, can take minutes, and so run
+`in_own_thread`.
 """
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import hashlib
 import logging
@@ -19,9 +19,7 @@ import os
 import shutil
 import threading
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import TypeVar
 from weakref import WeakValueDictionary
 
 from apimachinery import strictpath
@@ -34,21 +32,6 @@ from ociimage.errors import BadImage
 from ociimage.reference import full_name
 
 log = logging.getLogger(__name__)
-
-Given = TypeVar("Given")
-Result = TypeVar("Result")
-
-
-async def in_own_thread(work: Callable[[Given], Result], given: Given) -> Result:
-    """Call a method that may unpack an image, or wait for that.
-
-    That can take minutes. A few such calls would fill the pool of `asyncio.to_thread`, and stop all others.
-    """
-    thread = ThreadPoolExecutor(1)
-    try:
-        return await asyncio.get_running_loop().run_in_executor(thread, work, given)
-    finally:
-        thread.shutdown(wait=False)
 
 
 class ImageStore:

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from componentbase import installed
+from componentbase import installed, programs
 from componentbase.ethernet import mac_address
 from componentbase.tasks import deadline
 from kubelet.cri.interface import RuntimeFailure
@@ -48,19 +48,9 @@ class PodLink:
 
 
 async def _run(argv: Sequence[str], data: str, environment: Mapping[str, str]) -> tuple[int, str, str]:
-    pipe = asyncio.subprocess.PIPE
-    process = await asyncio.create_subprocess_exec(
-        *argv, stdin=pipe, stdout=pipe, stderr=pipe, env={**os.environ, **environment}
-    )
-    try:
-        async with deadline(TIMEOUT, argv[0]):
-            out, err = await process.communicate(data.encode())
-    except BaseException:
-        if process.returncode is None:
-            process.kill()
-        await process.wait()
-        raise
-    return process.returncode or 0, out.decode(errors="replace"), err.decode(errors="replace")
+    async with deadline(TIMEOUT, argv[0]):
+        code, out, err = await programs.run(argv, data.encode(), {**os.environ, **environment})
+    return code, out.decode(errors="replace"), err
 
 
 class PodNetwork:
@@ -242,7 +232,7 @@ class Bridge:
         argv += ["ip", *(["-force"] if force else []), "-batch", "-"]
         code, _, err = await _run(argv, "\n".join(plan) + "\n", {})
         if code != 0 and not force:
-            raise OSError(f"ip: {err.strip()}")
+            raise OSError(f"ip: {err}")
 
 
 def _ignore_router_advertisements(bridge: str) -> None:
@@ -260,7 +250,7 @@ async def _route_loopback(link: PodLink) -> None:
     setting = f"/proc/sys/net/ipv4/conf/{INTERFACE}/route_localnet"
     code, _, err = await _run(["nsenter", f"--net={link.netns}", "tee", setting], "1", {})
     if code != 0:
-        raise OSError(f"route_localnet: {err.strip()}")
+        raise OSError(f"route_localnet: {err}")
 
 
 def cable(link: PodLink) -> str:

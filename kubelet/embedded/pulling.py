@@ -13,10 +13,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
+from kubelet.base.blocking import in_own_thread
 from kubelet.cri.interface import NotFound, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.embedded import certsd
-from kubelet.embedded.images import ImageStore, in_own_thread
+from kubelet.embedded.images import ImageStore
 from kubelet.embedded.local import SUBSTITUTES, LocalImage
 from kubelet.embedded.pulled import UNREADABLE, Interrupted, Listed
 from ociimage import ownimages, platforms, substitutes

@@ -19,6 +19,7 @@ from typing import Any
 from componentbase import installed
 from componentbase.tasks import Background
 from componentbase.version import VERSION
+from kubelet.base.blocking import in_own_thread
 from kubelet.cri.interface import (
     ExecResult,
     Features,
@@ -34,7 +35,7 @@ from kubelet.cri.pb import api_pb2 as pb
 from kubelet.embedded import bundle, holder, isolation, runc, spec, views
 from kubelet.embedded.accounts import wanted_user
 from kubelet.embedded.endpoint import NAME
-from kubelet.embedded.images import ImageStore, in_own_thread
+from kubelet.embedded.images import ImageStore
 from kubelet.embedded.local import LocalImage
 from kubelet.embedded.network import PodNetwork
 from kubelet.embedded.programs import ShimGone, connect_shim, find_runc, read_output, send_to_shim, start_shim

@@ -43,7 +43,7 @@ class Logind:
         await self._allow_delay(seconds)
         options = ("--what=shutdown", "--mode=delay", "--who=kubelet", "--why=Pods need time to stop")
         # `cat` starts once the lock is granted. It ends with its input, at the latest with the kubelet.
-        async with _running("systemd-inhibit", *options, "cat") as process:
+        async with programs.running("systemd-inhibit", *options, "cat") as process:
             assert process.stdin is not None and process.stdout is not None
             process.stdin.write(b"\n")
             async with asyncio.timeout(slices.TIMEOUT):
@@ -56,7 +56,7 @@ class Logind:
         """Wait until a shutdown begins, or is called off. One that is only planned does not count."""
         match = f"--match=type='signal',interface='{LOGIND[2]}',member='PrepareForShutdown'"
         # The kubelet's unit lets its children live on, so the kernel must end the monitor after a crash.
-        async with _running("setpriv", "--pdeathsig=KILL", "busctl", "monitor", match) as process:
+        async with programs.running("setpriv", "--pdeathsig=KILL", "busctl", "monitor", match) as process:
             assert process.stdout is not None
             # The monitor prints a line when it has subscribed, so the check after it leaves no gap.
             while (await _property("PreparingForShutdown") == "true") != shutting_down:
@@ -86,23 +86,6 @@ async def _property(name: str) -> str:
     if status:
         raise OSError(f"logind: {name}: {complaint}")
     return output.decode().split()[-1]
-
-
-@contextlib.asynccontextmanager
-async def _running(*argv: str) -> AsyncIterator[asyncio.subprocess.Process]:
-    """Run a program until the end of the block. Its errors are part of its output."""
-    pipe = asyncio.subprocess.PIPE
-    process = await asyncio.create_subprocess_exec(
-        *argv, stdin=pipe, stdout=pipe, stderr=asyncio.subprocess.STDOUT
-    )
-    try:
-        yield process
-    finally:
-        assert process.stdin is not None
-        process.stdin.close()
-        with contextlib.suppress(ProcessLookupError):
-            process.kill()
-        await process.wait()
 
 
 class HostInit:

@@ -144,21 +144,10 @@ def journal_command(query: Query, services: Sequence[str]) -> list[str]:
 
 
 async def _journal(query: Query, services: Sequence[str]) -> AsyncIterator[bytes]:
-    process = await asyncio.create_subprocess_exec(
-        *journal_command(query, services),
-        stdin=asyncio.subprocess.DEVNULL,
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.STDOUT,
-    )
-    assert process.stdout is not None
-    try:
-        async with asyncio.timeout(TIME_LIMIT):
-            while piece := await process.stdout.read(BLOCK):
-                yield piece
-    finally:
-        if process.returncode is None:
-            process.kill()
-        await process.wait()
+    async with programs.running(*journal_command(query, services)) as process, asyncio.timeout(TIME_LIMIT):
+        assert process.stdout is not None
+        while piece := await process.stdout.read(BLOCK):
+            yield piece
 
 
 def _find(root: Path, service: str) -> int | None:

@@ -9,31 +9,28 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import ctypes
 import logging
 import os
 import socket
 import struct
-import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
-from concurrent.futures import Future
 from typing import Any
 
+from componentbase import linux
 from componentbase.http.stream import RawStream
 from componentbase.streams.session import Session, SpdyStream
 from componentbase.streams.websocket import Channels
 from componentbase.tasks import Background
+from kubelet.base.blocking import in_own_thread
 from kubelet.cri.interface import Runtime
 from kubelet.cri.sandboxes import network_namespace
 from kubelet.server.remotecommand import ChannelPipe, Pipe, feed
 
 log = logging.getLogger(__name__)
 
-CLONE_NEWNET = 0x40000000
 CONNECT_TIMEOUT = 10.0
 PAIR_TIMEOUT = 30.0  # seconds from the first stream of a connection to its second, as upstream
 LAST_DATA = 5.0  # seconds in which a pod can still take the data of a client that has gone
-_libc = ctypes.CDLL(None, use_errno=True)
 
 Connect = Callable[[int], Awaitable[RawStream]]
 
@@ -43,17 +40,12 @@ async def namespace_of(runtime: Runtime, sandbox_id: str) -> str:
     return network_namespace(await runtime.sandbox_status(sandbox_id, verbose=True))
 
 
-def _socket_in(path: str, family: int, result: Future[socket.socket]) -> None:
+def _socket_in(path: str, family: int) -> socket.socket:
     """Create a socket in a network namespace. Runs in its own thread, because the thread stays there."""
-    try:
-        with open(path, "rb") as space:  # noqa: PTH123
-            if _libc.setns(space.fileno(), CLONE_NEWNET) != 0:
-                raise OSError(ctypes.get_errno(), f"setns {path}")
-        made = socket.socket(family, socket.SOCK_STREAM)
-        made.setblocking(False)
-        result.set_result(made)
-    except OSError as error:
-        result.set_exception(error)
+    linux.join(path, linux.CLONE_NEWNET)
+    made = socket.socket(family, socket.SOCK_STREAM)
+    made.setblocking(False)
+    return made
 
 
 async def connect(path: str, port: int) -> RawStream:
@@ -61,10 +53,7 @@ async def connect(path: str, port: int) -> RawStream:
     loop = asyncio.get_running_loop()
     problem: OSError = OSError(f"port {port}")
     for family, host in ((socket.AF_INET, "127.0.0.1"), (socket.AF_INET6, "::1")):
-        made: Future[socket.socket] = Future()
-        where = path or f"/proc/{os.getpid()}/ns/net"
-        threading.Thread(target=_socket_in, args=(where, family, made), daemon=True).start()
-        end = await asyncio.wrap_future(made)
+        end = await in_own_thread(_socket_in, path or f"/proc/{os.getpid()}/ns/net", family)
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT):
                 await loop.sock_connect(end, (host, port))
