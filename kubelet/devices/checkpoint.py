@@ -38,22 +38,11 @@ class Allocation:
     needs_pre_start: bool
 
 
-class Checkpoint:
-    """Reads and writes the file. Both raise `DeviceError`."""
-
-    def __init__(self, root: Path) -> None:
-        self._file = CheckpointFile(root / FILE, empty=_encode([], []))
-
-    async def read(self) -> tuple[list[str], list[Allocation]]:
-        """The names of the plugins' resources, and the allocations."""
-        return await self._file.read(_decode)
-
-    async def write(self, resources: Iterable[str], allocations: Iterable[Allocation]) -> None:
-        await self._file.write(_encode(resources, allocations))
-
-
 class CheckpointFile:
-    """A file that is replaced as a whole, also that of DRA. A missing one has the content `empty`."""
+    """A file that is replaced as a whole, also that of DRA. Reading and writing raise `DeviceError`.
+
+    A missing one has the content `empty`, whose version is the only known one.
+    """
 
     def __init__(self, path: Path, empty: bytes) -> None:
         self._path = path
@@ -62,12 +51,18 @@ class CheckpointFile:
         self._on_disk = empty
         self._writing = threading.Lock()
 
-    async def read(self, decode: Callable[[bytes], Decoded]) -> Decoded:
+    async def read(self, decode: Callable[[Any], Decoded]) -> Decoded:
+        empty = orjson.loads(self._empty)
         try:
             content = await asyncio.to_thread(self._path.read_bytes)
-            decoded = decode(content)
+            document = orjson.loads(content)
+            if document["version"] != empty["version"]:
+                raise ValueError(
+                    f"it has version {document['version']}, and only {empty['version']} is known"
+                )
+            decoded = decode(document)
         except FileNotFoundError:
-            return decode(self._empty)
+            return decode(empty)
         except (OSError, ValueError, LookupError, TypeError, json_format.ParseError) as error:
             advice = "remove it when no pod uses devices"
             raise DeviceError(f"{self._path} cannot be read ({error}): {advice}") from error
@@ -90,7 +85,7 @@ class CheckpointFile:
                 self._on_disk = content
 
 
-def _encode(resources: Iterable[str], allocations: Iterable[Allocation]) -> bytes:
+def encode(resources: Iterable[str], allocations: Iterable[Allocation]) -> bytes:
     entries = [
         {
             "podUID": allocation.pod_uid,
@@ -105,10 +100,8 @@ def _encode(resources: Iterable[str], allocations: Iterable[Allocation]) -> byte
     return orjson.dumps({"version": VERSION, "resources": sorted(resources), "allocations": entries})
 
 
-def _decode(content: bytes) -> tuple[list[str], list[Allocation]]:
-    document: Any = orjson.loads(content)
-    if document["version"] != VERSION:
-        raise ValueError(f"it has version {document['version']}, and only {VERSION} is known")
+def decode(document: Any) -> tuple[list[str], list[Allocation]]:
+    """The names of the plugins' resources, and the allocations."""
     allocations = [
         Allocation(
             pod_uid=entry["podUID"],

@@ -26,7 +26,8 @@ from componentbase.log import V2, kobj
 from componentbase.tasks import Background
 from kubelet.base import metrics
 from kubelet.cri.pb import api_pb2 as cri
-from kubelet.devices.checkpoint import Allocation, Checkpoint
+from kubelet.devices import checkpoint
+from kubelet.devices.checkpoint import Allocation, CheckpointFile
 from kubelet.devices.plugin import DeviceError, Plugin
 from kubelet.devices.registry import Registry
 from kubelet.pb import deviceplugin_pb2 as pb
@@ -44,7 +45,7 @@ class DeviceManager:
         self, root: Path, clock: Clock, tasks: Background, needs_devices: Callable[[str], bool]
     ) -> None:
         self.registry = Registry(root, clock, tasks)
-        self._checkpoint = Checkpoint(root)
+        self._checkpoint = CheckpointFile(root / checkpoint.FILE, empty=checkpoint.encode([], []))
         self._clock = clock
         self._needs_devices = needs_devices
         self._allocations: list[Allocation] = []
@@ -62,7 +63,9 @@ class DeviceManager:
                 await self.registry.changed.wait()
                 self.registry.changed.clear()
                 try:
-                    await self._checkpoint.write(self.registry.resources, self._allocations)
+                    await self._checkpoint.write(
+                        checkpoint.encode(self.registry.resources, self._allocations)
+                    )
                     await report_node()
                 except Exception as error:  # the next allocation and the next heartbeat repeat these
                     log.error("Failed to record a change of devices", extra={"err": error})
@@ -70,7 +73,7 @@ class DeviceManager:
 
     async def _restore_once(self) -> None:
         if not self._is_restored:
-            resources, self._allocations = await self._checkpoint.read()
+            resources, self._allocations = await self._checkpoint.read(checkpoint.decode)
             self.registry.expect_plugins(resources)
             self._is_restored = True
 
@@ -98,7 +101,7 @@ class DeviceManager:
                         of_resource.update(held.device_ids)
                     else:
                         of_resource.difference_update(held.device_ids)
-            await self._checkpoint.write(self.registry.resources, self._allocations)
+            await self._checkpoint.write(checkpoint.encode(self.registry.resources, self._allocations))
 
     async def _allocate_container(
         self, pod: Pod, container: Container, reusable: dict[str, set[str]]

@@ -8,12 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any
 
 import orjson
-
-from kubelet.devices.checkpoint import CheckpointFile
 
 FILE = "dra_checkpoint.json"
 VERSION = 1
@@ -39,27 +36,11 @@ class ClaimRecord:
     devices: list[PreparedDevice] | None = None  # None unless all drivers have prepared the claim
 
 
-class Checkpoint:
-    """Reads and writes the file. Both raise `DeviceError`."""
-
-    def __init__(self, root: Path) -> None:
-        self._file = CheckpointFile(root / FILE, empty=_encode([]))
-
-    async def read(self) -> list[ClaimRecord]:
-        return await self._file.read(_decode)
-
-    async def write(self, records: Iterable[ClaimRecord]) -> None:
-        await self._file.write(_encode(records))
-
-
-def _encode(records: Iterable[ClaimRecord]) -> bytes:
+def encode(records: Iterable[ClaimRecord]) -> bytes:
     return orjson.dumps({"version": VERSION, "claims": list(records)})
 
 
-def _decode(content: bytes) -> list[ClaimRecord]:
-    document: Any = orjson.loads(content)
-    if document["version"] != VERSION:
-        raise ValueError(f"it has version {document['version']}, and only {VERSION} is known")
+def decode(document: Any) -> list[ClaimRecord]:
     for entry in document["claims"]:
         if entry["devices"] is not None:
             entry["devices"] = [PreparedDevice(**device) for device in entry["devices"]]

@@ -32,8 +32,10 @@ from componentbase.log import V2
 from componentbase.tasks import forever
 from kubeclient.resources import RESOURCECLAIMS
 from kubeclient.rest import ConnectionFailed, RestClient
+from kubelet.devices.checkpoint import CheckpointFile
 from kubelet.devices.plugin import DeviceError
-from kubelet.dra.checkpoint import Checkpoint, ClaimRecord, PreparedDevice
+from kubelet.dra import checkpoint
+from kubelet.dra.checkpoint import ClaimRecord, PreparedDevice
 from kubelet.dra.drivers import Drivers
 from kubelet.pb import dra_pb2 as pb
 
@@ -48,7 +50,7 @@ class ClaimManager:
     def __init__(self, root: Path, client: RestClient, drivers: Drivers) -> None:
         self.drivers = drivers
         self._client = client
-        self._checkpoint = Checkpoint(root)
+        self._checkpoint = CheckpointFile(root / checkpoint.FILE, empty=checkpoint.encode([]))
         self._records: dict[str, ClaimRecord] = {}  # by the claim's uid, like the next one
         # A reboot undoes the drivers' work. So for a new sandbox, only what this process has seen counts.
         self._prepared_since_start: set[str] = set()
@@ -79,7 +81,9 @@ class ClaimManager:
             return
         async with self._lock_of("checkpoint"):
             if not self._is_restored:
-                self._records = {record.uid: record for record in await self._checkpoint.read()}
+                self._records = {
+                    record.uid: record for record in await self._checkpoint.read(checkpoint.decode)
+                }
                 self._is_restored = True
 
     def _lock_of(self, key: str) -> asyncio.Lock:
@@ -113,7 +117,7 @@ class ClaimManager:
                     record.pod_uids.append(o.uid(pod))
                 if record.uid not in self._prepared_since_start:
                     unprepared[record.uid] = record
-            await self._checkpoint.write(self._records.values())
+            await self._checkpoint.write(checkpoint.encode(self._records.values()))
             await self._prepare_claims(list(unprepared.values()))
 
     def _check_for_predecessor(self, claim: ClaimRecord) -> None:
@@ -150,7 +154,7 @@ class ClaimManager:
                 devices[uid] += [_prepared_device(driver, device) for device in prepared]
         for record in records:
             record.devices = devices[record.uid]
-        await self._checkpoint.write(self._records.values())
+        await self._checkpoint.write(checkpoint.encode(self._records.values()))
         for record in records:
             self._prepared_since_start.add(record.uid)
             log.log(V2, "Prepared claim", extra={"claim": _key_of(record)})
@@ -201,7 +205,7 @@ class ClaimManager:
             await self._unprepare_claims([record for record in records if record.pod_uids == [pod_uid]])
             for record in records:
                 record.pod_uids.remove(pod_uid)
-            await self._checkpoint.write(self._records.values())
+            await self._checkpoint.write(checkpoint.encode(self._records.values()))
 
     async def _unprepare_claims(self, records: Sequence[ClaimRecord]) -> None:
         self._prepared_since_start -= {record.uid for record in records}  # even if only some drivers succeed

@@ -14,12 +14,12 @@ most `QUIET_PERIOD`.
 from __future__ import annotations
 
 import logging
-from typing import Protocol
 
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
 from kubelet.base import metrics
 from kubelet.cri.interface import EventSource, Runtime, RuntimeFailure, Unimplemented
+from kubelet.runtime.cache import RuntimeCache
 
 log = logging.getLogger(__name__)
 
@@ -27,22 +27,10 @@ QUIET_AFTER = 5.0  # seconds after an event
 QUIET_PERIOD = 10.0  # seconds between two lists of a quiet runtime
 
 
-class Cache(Protocol):
-    """The part of `RuntimeCache` that is needed here."""
-
-    relisted_at: float | None
-
-    @property
-    def settled(self) -> bool:
-        """False if a pod must be read again, for example because the last attempt failed."""
-
-    async def relist(self) -> None: ...
-
-
 class Relister:
     """Has the cache relist, unless nothing can have changed."""
 
-    def __init__(self, runtime: Runtime | EventSource, cache: Cache, clock: Clock) -> None:
+    def __init__(self, runtime: Runtime | EventSource, cache: RuntimeCache, clock: Clock) -> None:
         self._runtime = runtime
         self._cache = cache
         self._clock = clock

@@ -16,7 +16,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple, Protocol
+from typing import Any, NamedTuple
 
 from apimachinery import strictpath
 from apimachinery.api import Pod
@@ -29,12 +29,12 @@ from kubelet.objects.payload import (
     CONTENT_KINDS,
     AttachLimitExceeded,
     Material,
-    TokenRequest,
     VolumeError,
     WrongVolumeMode,
     files,
     needs,
 )
+from kubelet.objects.source import Objects
 from kubelet.pods.environment import Sources
 from kubelet.pods.resources import pod_limit, whole
 from kubelet.pods.spec import mount_points_in, used_volumes
@@ -71,20 +71,6 @@ class Usage(NamedTuple):
     stats: Mapping[str, int]
     on_disk: bool = False
     """True if it counts as ephemeral storage of the pod."""
-
-
-class Objects(Protocol):
-    """The API objects that volumes need."""
-
-    async def configmap(self, namespace: str, name: str) -> Mapping[str, Any] | None: ...
-
-    async def secret(self, namespace: str, name: str) -> Mapping[str, Any] | None: ...
-
-    async def claim(self, namespace: str, name: str) -> Mapping[str, Any] | None: ...
-
-    async def volume(self, name: str) -> Mapping[str, Any] | None: ...
-
-    async def token(self, pod: Pod, request: TokenRequest) -> str: ...
 
 
 @dataclass
