@@ -25,7 +25,7 @@ from collections.abc import Awaitable, Callable
 from http import HTTPStatus
 
 from apimachinery import objects as o
-from apimachinery.api import DeleteOptions, Pod
+from apimachinery.api import Pod
 from apimachinery.errors import StatusError
 from componentbase.backoff import Backoff
 from componentbase.log import V3
@@ -211,10 +211,9 @@ class Kubelet(Parts):
 
     async def delete_api_object(self, pod: Pod) -> None:
         """Confirm that a deleted pod has terminated. Only this second deletion removes it from etcd."""
-        # The precondition protects a new pod that has the same name.
-        options: DeleteOptions = {"gracePeriodSeconds": 0, "preconditions": {"uid": o.uid(pod)}}
         try:
-            await self.client.delete(PODS, o.name(pod), o.namespace(pod), options=options)
+            # Its precondition protects a new pod that has the same name.
+            await self.client.delete_object(PODS, pod, gracePeriodSeconds=0)
         except StatusError as error:
             if error.code not in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):
                 raise OSError(f"pod {o.name(pod)} could not be deleted: {error}") from error

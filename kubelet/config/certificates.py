@@ -31,10 +31,11 @@ from apimachinery.api import CertificateSigningRequest
 from apimachinery.errors import StatusError
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
+from kubeclient.manager.loops import ignore_not_found
 from kubeclient.resources import CERTIFICATESIGNINGREQUESTS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubelet.base import metrics
-from pki.certs import common_name_attribute
+from pki.certs import common_name_attribute, public_bytes
 from pki.kubeconfig import read_all
 
 log = logging.getLogger(__name__)
@@ -106,9 +107,7 @@ def signing_request(key: ec.EllipticCurvePrivateKey, node: str, purpose: Purpose
     if others:
         builder = builder.add_extension(x509.SubjectAlternativeName(others), critical=False)
     request = builder.sign(key, hashes.SHA256())
-    public = key.public_key().public_bytes(
-        serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo
-    )
+    public = public_bytes(key.public_key())
     content = " ".join((node, *purpose.names, *purpose.addresses))
     digest = hashlib.sha256(public + content.encode()).hexdigest()[:32]
     pem = request.public_bytes(serialization.Encoding.PEM)
@@ -258,12 +257,8 @@ async def obtain(client: RestClient, store: CertificateStore, node: str, clock: 
 
 
 async def _find_or_create(client: RestClient, wanted: dict[str, Any]) -> CertificateSigningRequest:
-    try:
-        return await client.get(CERTIFICATESIGNINGREQUESTS, wanted["metadata"]["name"])
-    except StatusError as error:
-        if error.code != 404:
-            raise
-    return await client.create(CERTIFICATESIGNINGREQUESTS, wanted)
+    found = await ignore_not_found(client.get(CERTIFICATESIGNINGREQUESTS, wanted["metadata"]["name"]))
+    return found or await client.create(CERTIFICATESIGNINGREQUESTS, wanted)
 
 
 def write_kubeconfig(bootstrap: Path, kubeconfig: Path, store: CertificateStore) -> None:

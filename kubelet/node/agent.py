@@ -19,6 +19,7 @@ from apimachinery.objects import Object
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
 from componentbase.tasks import forever
+from kubeclient.manager.loops import ignore_not_found
 from kubeclient.resources import LEASES, NODES
 from kubeclient.rest import STRATEGIC, RestClient
 from kubelet.base.supervisor import reason
@@ -304,20 +305,21 @@ class NodeAgent:
         present = o.status(self._node)
         if any(present.get(field) != self._stored.get(field) for field in status if field != "conditions"):
             return False
-        held = {
-            each["type"]: each["status"] for each in (self._node.get("status") or {}).get("conditions") or ()
-        }
-        return all(held.get(each["type"]) == each["status"] for each in status["conditions"])
+        return all(
+            o.condition_status(self._node, each["type"]) == each["status"] for each in status["conditions"]
+        )
 
     async def _renew(self) -> None:
         """Renew the Lease. After a conflict or a timeout, the next call reads it again."""
-        moment = o.format_micro_time(self._clock.now())
-        name = self._spec.name
+        spec = {
+            "holderIdentity": self._spec.name,
+            "leaseDurationSeconds": self._lease_seconds,
+            "renewTime": o.format_micro_time(self._clock.now()),
+        }
         if self._lease is None:
             async with asyncio.timeout(self._heartbeat_timeout):
-                self._lease = await self._find_lease(moment)
+                self._lease = await self._find_lease(spec)
         self._lease = with_present_owner(self._lease, self._node) or self._lease
-        spec = {"holderIdentity": name, "leaseDurationSeconds": self._lease_seconds, "renewTime": moment}
         try:
             async with asyncio.timeout(self._heartbeat_timeout):
                 self._lease = await self._client.update(LEASES, {**self._lease, "spec": spec})
@@ -325,13 +327,10 @@ class NodeAgent:
             self._lease = None
             raise
 
-    async def _find_lease(self, moment: str) -> Lease:
+    async def _find_lease(self, spec: Object) -> Lease:
         name = self._spec.name
-        try:
-            return await self._client.get(LEASES, name, LEASE_NAMESPACE)
-        except StatusError as error:
-            if error.code != 404:
-                raise
+        if found := await ignore_not_found(self._client.get(LEASES, name, LEASE_NAMESPACE)):
+            return found
         # This fails if the Node was deleted. The garbage collector would only delete a new Lease again.
         self._node = await self._client.get(NODES, name)
         owner = {"apiVersion": "v1", "kind": "Node", "name": name, "uid": self._node["metadata"]["uid"]}
@@ -339,10 +338,6 @@ class NodeAgent:
             "apiVersion": "coordination.k8s.io/v1",
             "kind": "Lease",
             "metadata": {"name": name, "namespace": LEASE_NAMESPACE, "ownerReferences": [owner]},
-            "spec": {
-                "holderIdentity": name,
-                "leaseDurationSeconds": self._lease_seconds,
-                "renewTime": moment,
-            },
+            "spec": spec,
         }
         return await self._client.create(LEASES, lease, LEASE_NAMESPACE)

@@ -49,10 +49,7 @@ def _runs(reported: Mapping[str, Any]) -> Iterator[tuple[int, Mapping[str, Any]]
 
 
 def _recalled(reported: Mapping[str, Any], attempt: int, termination: Mapping[str, Any]) -> ContainerView:
-    began, exited = (
-        o.parse_time(termination[name]) if termination.get(name) else 0.0
-        for name in ("startedAt", "finishedAt")
-    )
+    began = o.parse_time(termination.get("startedAt") or None)
     return ContainerView(
         id=termination["containerID"].rpartition("/")[2],
         name=reported["name"],
@@ -61,7 +58,7 @@ def _recalled(reported: Mapping[str, Any], attempt: int, termination: Mapping[st
         state=EXITED,
         created_at=began,
         started_at=began,
-        finished_at=exited,
+        finished_at=o.parse_time(termination.get("finishedAt") or None),
         exit_code=int(termination.get("exitCode") or 0),
         reason=termination.get("reason") or "",
         message=termination.get("message") or "",

@@ -195,7 +195,4 @@ def is_static(pod: Pod) -> bool:
 
 def mirrors(mirror: Pod, pod: Pod) -> bool:
     """True if this is the mirror of that static pod and is not being deleted."""
-    metadata = mirror["metadata"]
-    return metadata["annotations"][CONFIG_MIRROR] == pod["metadata"]["uid"] and not metadata.get(
-        "deletionTimestamp"
-    )
+    return o.annotations_of(mirror)[CONFIG_MIRROR] == o.uid(pod) and not o.is_terminating(mirror)

@@ -11,7 +11,7 @@ from collections import deque
 from dataclasses import replace
 
 from apimachinery import objects as o
-from apimachinery.api import DeleteOptions, Node, Pod
+from apimachinery.api import Node, Pod
 from componentbase.clock import TimerClock
 from componentbase.tasks import Background
 from kubeclient.informer import Informer
@@ -151,5 +151,4 @@ class DirectedNodes:
             self._tasks.spawn(o.key(pod), self._delete_at_once(pod))
 
     async def _delete_at_once(self, pod: Pod) -> None:
-        options: DeleteOptions = {"gracePeriodSeconds": 0, "preconditions": {"uid": o.uid(pod)}}
-        await ignore_not_found(self._client.delete(PODS, o.name(pod), o.namespace(pod), options=options))
+        await ignore_not_found(self._client.delete_object(PODS, pod, gracePeriodSeconds=0))

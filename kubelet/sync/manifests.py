@@ -237,10 +237,8 @@ class Manifests:
         return self.address(on_node[name]) is None if name in on_node else self.scanned
 
     async def _delete(self, mirror: Pod) -> None:
-        metadata = mirror["metadata"]
-        options = {"gracePeriodSeconds": 0, "preconditions": {"uid": metadata["uid"]}}
         try:
-            await self._client.delete(PODS, metadata["name"], metadata["namespace"], options=options)
+            await self._client.delete_object(PODS, mirror, gracePeriodSeconds=0)
         except (StatusError, ConnectionFailed) as error:
             log.warning("Failed deleting a mirror pod", extra={"pod": kobj(mirror), "err": error})
 

@@ -13,13 +13,13 @@ from pathlib import Path
 from typing import Any
 
 from apimachinery import objects as o
-from apimachinery.api import CSINode
 from apimachinery.errors import StatusError
 from componentbase.clock import Clock
 from componentbase.csi.client import DriverFailure
 from componentbase.csi.pb import csi_pb2 as pb
 from componentbase.csi.pb import registration_pb2 as rpb
 from componentbase.tasks import forever
+from kubeclient.manager.loops import ignore_not_found
 from kubeclient.resources import CSINODES, NODES
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubelet.objects.owners import with_present_owner
@@ -138,7 +138,8 @@ class Drivers:
         node = await self._client.get(NODES, self._node()["metadata"]["name"])
         if patch := node_patch(node, present, gone):
             await self._client.patch(NODES, node["metadata"]["name"], patch)
-        csi_node = await self._csi_node(node)
+        found = await ignore_not_found(self._client.get(CSINODES, o.name(node)))
+        csi_node = found or await self._client.create(CSINODES, new_csi_node(node))
         if adopted := with_present_owner(csi_node, node):
             csi_node = await self._client.update(CSINODES, adopted)
         if changed := renamed(csi_node, present):
@@ -148,14 +149,6 @@ class Drivers:
         if drivers != drivers_of(csi_node):
             await self._client.update(CSINODES, {**csi_node, "spec": {"drivers": drivers}})
         self._gone -= gone
-
-    async def _csi_node(self, node: Mapping[str, Any]) -> CSINode:
-        try:
-            return await self._client.get(CSINODES, node["metadata"]["name"])
-        except StatusError as error:
-            if error.code != 404:
-                raise
-        return await self._client.create(CSINODES, new_csi_node(node))
 
 
 def check(about: rpb.PluginInfo) -> None:
