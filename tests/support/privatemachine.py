@@ -23,6 +23,7 @@ from componentbase import linux, mountinfo, virtualtime
 from deploy.hosts import followed, layers
 from deploy.system import packages
 from tests.mutation.sandbox import raise_loopback
+from tests.support import elsewhere
 from tests.support.needs import ROOT, require
 from tests.support.polling import except_for_processes
 
@@ -36,6 +37,8 @@ class PrivateMachine:
         self.folder, self._patch = folder, patch
         self._own, self._proc = Path("/run/private-machine"), Path("/proc")
         self.bin, self._journal = self._own / "bin", self._own / "journal"
+        # For `as_user`, if the checkout is in a private folder such as a home.
+        self.empty(*set(filter(None, map(elsewhere.closed_ancestor, elsewhere.interpreter()))))
         self.empty("/run")
         self.bin.mkdir(parents=True)
         self._journal.touch()
