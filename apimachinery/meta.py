@@ -112,7 +112,10 @@ def path_segment(value: str) -> list[str]:
 
 
 @lru_cache(4096)
-def _qualified_name(value: str) -> tuple[str, ...]:
+def qualified_name(value: str) -> Sequence[str]:
+    """The faults of `[dns-subdomain/]name`, the format of label keys, annotation keys,
+    finalizers and resource names.
+    """
     prefix, slash, name = value.rpartition("/")
     found: list[str] = []
     if "/" in prefix:
@@ -134,23 +137,12 @@ def _qualified_name(value: str) -> tuple[str, ...]:
     return tuple(found)
 
 
-def qualified_name(value: str) -> Sequence[str]:
-    """The faults of `[dns-subdomain/]name`, the format of label keys, annotation keys,
-    finalizers and resource names.
-    """
-    return _qualified_name(value)
-
-
 @lru_cache(4096)
-def _label_value(value: str) -> tuple[str, ...]:
+def label_value(value: str) -> Sequence[str]:
     found = [] if len(value) <= LABEL_LIMIT else [_too_long(LABEL_LIMIT, "bytes")]
     if not _match_label_value(value):
         found.append(_LABEL_VALUE_TEXT)
     return tuple(found)
-
-
-def label_value(value: str) -> Sequence[str]:
-    return _label_value(value)
 
 
 NAME_RULES: Mapping[str, Callable[[str], list[str]]] = {
@@ -166,16 +158,16 @@ NAME_RULES: Mapping[str, Callable[[str], list[str]]] = {
 
 def validate_labels(labels: Mapping[str, str], path: str) -> Iterator[Cause]:
     for key, value in labels.items():
-        for text in _qualified_name(key):
+        for text in qualified_name(key):
             yield field.invalid(path, key, text)
-        for text in _label_value(value):
+        for text in label_value(value):
             yield field.invalid(path, value, text)
 
 
 def validate_annotations(annotations: Mapping[str, str], path: str) -> Iterator[Cause]:
     size = 0
     for key, value in annotations.items():
-        for text in _qualified_name(key.lower()):
+        for text in qualified_name(key.lower()):
             yield field.invalid(path, key, text)
         size += len(key.encode()) + len(value.encode())
     if size > ANNOTATIONS_LIMIT:
@@ -189,7 +181,7 @@ def validate_finalizer(name: str, path: str, own_path: str = "") -> Iterator[Cau
     """A finalizer must be a qualified name.
     It needs a domain unless it is a standard one; that fault is reported at `own_path`.
     """
-    for text in _qualified_name(name):
+    for text in qualified_name(name):
         yield field.invalid(path, name, text)
     if "/" not in name and name not in _STANDARD_FINALIZERS:
         detail = "name is neither a standard finalizer name nor is it fully qualified"

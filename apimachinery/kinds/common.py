@@ -115,6 +115,11 @@ def immutable(path: str, new: Any, old: Any) -> Iterator[Cause]:
         yield field.immutable(path, new)
 
 
+def required(path: str, value: Any, rule: Callable[[str, Any], Iterable[Cause]]) -> Iterable[Cause]:
+    """Validate a value that cannot be empty, with a rule such as `label`."""
+    return rule(path, value) if value else [field.required(path)]
+
+
 def one_of(path: str, value: Any, allowed: Iterable[str]) -> Iterator[Cause]:
     """Validate a required string that must be one of the allowed values."""
     if not value:

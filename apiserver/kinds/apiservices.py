@@ -54,8 +54,7 @@ def _validate(service: Object) -> Iterator[Cause]:
         yield field.required("spec.group", "only v1 may have an empty group and it better be legacy kube")
     if group:
         yield from common.subdomain("spec.group", group)
-    for problem in meta.dns1035_label(version):
-        yield field.invalid("spec.version", version, problem)
+    yield from checks.each("spec.version", version, meta.dns1035_label)
     for name, most in (
         ("groupPriorityMinimum", MAX_GROUP_PRIORITY),
         ("versionPriority", MAX_VERSION_PRIORITY),

@@ -66,10 +66,7 @@ def _reference(reference: CrossVersionObjectReference, path: str, *, grouped: bo
     Upstream: `ValidateCrossVersionObjectReference`.
     """
     for name in ("kind", "name"):
-        if not reference.get(name):
-            yield field.required(f"{path}.{name}")
-        else:
-            yield from common.path_segment(f"{path}.{name}", reference[name])
+        yield from common.required(f"{path}.{name}", reference.get(name), common.path_segment)
     version = reference.get("apiVersion", "")
     if version.count("/") > 1:
         detail = f"unexpected GroupVersion string: {version}"

@@ -8,7 +8,7 @@ from typing import Any
 from apimachinery import field, meta
 from apimachinery import objects as o
 from apimachinery.errors import Cause
-from apimachinery.kinds import common
+from apimachinery.kinds import checks, common
 from apimachinery.kinds.common import spec_of
 from apimachinery.objects import Object
 from apimachinery.schema import table
@@ -160,8 +160,7 @@ def _review_versions(versions: list[str], path: str) -> Iterator[Cause]:
         if at in duplicates:
             yield field.invalid(f"{path}[{at}]", version, "duplicate version")
             continue
-        for problem in meta.dns1035_label(version):
-            yield field.invalid(f"{path}[{at}]", version, problem)
+        yield from checks.each(f"{path}[{at}]", version, meta.dns1035_label)
 
 
 # -- versions -----------------------------------------------------------------------------------------------

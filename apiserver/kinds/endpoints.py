@@ -222,8 +222,7 @@ def _hints(hints: Mapping[str, Any], path: str) -> Iterator[Cause]:
             continue
         yield from common.unique(f"{path}.{name}", "name", items)
         for at, item in enumerate(items):
-            for problem in rule(item.get("name") or ""):
-                yield field.invalid(f"{path}.{name}[{at}].name", item.get("name") or "", problem)
+            yield from checks.each(f"{path}.{name}[{at}].name", item.get("name") or "", rule)
 
 
 def _slice_ports(ports: Collection[Mapping[str, Any]]) -> Iterator[Cause]:

@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from apimachinery import field, meta
+from apimachinery import field
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
 
@@ -98,8 +98,7 @@ def _failure_rule(
         yield field.too_many(f"{path}.onPodConditions", len(patterns), MAX_PATTERNS)
     for at, pattern in enumerate(patterns):
         where = f"{path}.onPodConditions[{at}]"
-        for problem in meta.qualified_name(pattern.get("type", "")):
-            yield field.invalid(f"{where}.type", pattern.get("type", ""), problem)
+        yield from common.qualified(f"{where}.type", pattern.get("type", ""))
         yield from common.one_of(f"{where}.status", pattern.get("status"), ("False", "True", "Unknown"))
 
 

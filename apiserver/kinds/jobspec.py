@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from apimachinery import field
 from apimachinery.api import JobSpec
 from apimachinery.errors import Cause
-from apimachinery.kinds import common
+from apimachinery.kinds import checks, common
 from apimachinery.kinds.pod.spec import validate_template
 from apimachinery.kinds.pod.warnings import template_warnings
 from apiserver.kinds import jobpolicies
@@ -40,8 +40,7 @@ def validate_job_spec(spec: JobSpec, path: str) -> Iterator[Cause]:
     for name in _COUNTS:
         yield from common.non_negative(f"{path}.{name}", common.dig(spec, name))
     mode = spec.get("completionMode")
-    if mode is not None and mode not in MODES:
-        yield field.not_supported(f"{path}.completionMode", mode, MODES)
+    yield from checks.supported(f"{path}.completionMode", mode, MODES)
     if mode == "Indexed":
         yield from _indexed(spec, path)
     yield from jobpolicies.validate(spec, path)

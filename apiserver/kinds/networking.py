@@ -151,10 +151,7 @@ def _reference(reference: Mapping[str, Any], path: str) -> Iterator[Cause]:
     if reference.get("apiGroup") is not None:
         yield from common.subdomain(f"{path}.apiGroup", reference["apiGroup"])
     for name in ("kind", "name"):
-        if not reference.get(name):
-            yield field.required(f"{path}.{name}")
-        else:
-            yield from common.path_segment(f"{path}.{name}", reference[name])
+        yield from common.required(f"{path}.{name}", reference.get(name), common.path_segment)
 
 
 def _validate_ingress_status(new: Object, old: Object) -> Iterator[Cause]:

@@ -163,10 +163,7 @@ def _annotations(given: Sequence[Mapping[str, Any]], policy: str, scope: Scope) 
 
 def binding_causes(spec: Mapping[str, Any]) -> Iterator[Cause]:
     """The rules for the bindings of validating and mutating policies."""
-    if not spec.get("policyName"):
-        yield field.required("spec.policyName")
-    else:
-        yield from common.subdomain("spec.policyName", spec["policyName"])
+    yield from common.required("spec.policyName", spec.get("policyName"), common.subdomain)
     yield from _param_ref(spec.get("paramRef"))
     if spec.get("matchResources") is not None:
         yield from match_causes(spec["matchResources"], "spec.matchResources")

@@ -104,10 +104,7 @@ def _binding_rules(kinds: tuple[str, ...]) -> Callable[[Object], Iterator[Cause]
             yield field.not_supported("roleRef.apiGroup", reference.get("apiGroup", ""), (GROUP,))
         if reference.get("kind") not in kinds:
             yield field.not_supported("roleRef.kind", reference.get("kind", ""), kinds)
-        if not reference.get("name"):
-            yield field.required("roleRef.name")
-        else:
-            yield from common.path_segment("roleRef.name", reference["name"])
+        yield from common.required("roleRef.name", reference.get("name"), common.path_segment)
         for at, subject in enumerate(binding.get("subjects") or ()):
             yield from _subject(subject, f"subjects[{at}]", namespaced=namespaced)
 

@@ -71,11 +71,7 @@ PRIORITY_CLASS = Kind(
 
 
 def _validate_runtime(runtime: Object) -> Iterator[Cause]:
-    handler = runtime.get("handler", "")
-    if not handler:
-        yield field.required("handler")
-    else:
-        yield from common.label("handler", handler)
+    yield from common.required("handler", runtime.get("handler"), common.label)
     if (overhead := runtime.get("overhead")) is not None:
         yield from validate_overhead(overhead.get("podFixed") or {}, "overhead")
     scheduling = runtime.get("scheduling") or {}

@@ -106,10 +106,7 @@ def _for_type(spec: ServiceSpec) -> Iterator[Cause]:
         if spec.get(name) not in (None, []):
             yield field.forbidden(f"spec.{name}", "may not be set for ExternalName services")
     name = (spec.get("externalName") or "").removesuffix(".")
-    if name:
-        yield from common.subdomain("spec.externalName", name)
-    else:
-        yield field.required("spec.externalName")
+    yield from common.required("spec.externalName", name, common.subdomain)
 
 
 def _ports(spec: ServiceSpec) -> Iterator[Cause]:

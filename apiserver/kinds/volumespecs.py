@@ -140,10 +140,7 @@ def _sources(spec: PersistentVolumeSpec, path: str) -> Iterator[Cause]:
 
 
 def _local(source: LocalVolumeSource, path: str) -> Iterator[Cause]:
-    if source.get("path"):
-        yield from checks.no_steps_back(f"{path}.path", source["path"])
-    else:
-        yield field.required(f"{path}.path")
+    yield from common.required(f"{path}.path", source.get("path"), checks.no_steps_back)
 
 
 def _csi(source: CSIPersistentVolumeSource, path: str) -> Iterator[Cause]:

@@ -90,10 +90,7 @@ def _check_target(target: Object) -> None:
 def _validate_target(target: Object) -> Iterator[Cause]:
     if target.get("kind", "") not in ("", "Node"):
         yield field.not_supported("target.kind", target["kind"], ("Node", "<empty>"))
-    if not target.get("name"):
-        yield field.required("target.name")
-    else:
-        yield from common.subdomain("target.name", target["name"])
+    yield from common.required("target.name", target.get("name"), common.subdomain)
 
 
 def _check_free(pod: Object) -> None:

@@ -15,7 +15,6 @@ class _Summary:
     """The values in the columns of one pod."""
 
     def __init__(self, pod: Object) -> None:
-        self._pod = pod
         self.spec, self.status = spec_of(pod), status_of(pod)
         self.sidecars = {
             item.get("name")

@@ -44,10 +44,7 @@ _EPHEMERAL_FIELDS = frozenset(
 
 
 def _common(container: Spec, path: str, context: Context) -> Iterator[Cause]:
-    if name := container.get("name"):
-        yield from common.label(f"{path}.name", name)
-    else:
-        yield field.required(f"{path}.name")
+    yield from common.required(f"{path}.name", container.get("name"), common.label)
     if not container.get("image"):
         yield field.required(f"{path}.image")
     policy = container.get("terminationMessagePolicy")
@@ -85,10 +82,7 @@ def _ports(ports: Sequence[Spec], path: str) -> Iterator[Cause]:
             if not problems and name in names:
                 yield field.duplicate(f"{here}.name", name)
             names.add(name)
-        if not port.get("containerPort"):
-            yield field.required(f"{here}.containerPort")
-        else:
-            yield from common.port_number(f"{here}.containerPort", port["containerPort"])
+        yield from common.required(f"{here}.containerPort", port.get("containerPort"), common.port_number)
         if port.get("hostPort"):
             yield from common.port_number(f"{here}.hostPort", port["hostPort"])
         yield from common.one_of(f"{here}.protocol", port.get("protocol"), checks.PROTOCOLS)
@@ -117,12 +111,10 @@ def _validate_probes_and_hooks(container: Spec, path: str, context: Context) -> 
 def _restarts(container: Spec, path: str) -> Iterator[Cause]:
     """Validate the restart policy of a container, and the rules for exceptions."""
     policy, rules = container.get("restartPolicy"), container.get("restartPolicyRules") or ()
-    if policy is None:
-        if rules:
-            detail = "must specify restartPolicy when restart rules are used"
-            yield field.required(f"{path}.restartPolicy", detail)
-    elif policy not in RESTART_POLICIES:
-        yield field.not_supported(f"{path}.restartPolicy", policy, RESTART_POLICIES)
+    if policy is None and rules:
+        detail = "must specify restartPolicy when restart rules are used"
+        yield field.required(f"{path}.restartPolicy", detail)
+    yield from checks.supported(f"{path}.restartPolicy", policy, RESTART_POLICIES)
     if len(rules) > _RULES:
         yield field.too_many(f"{path}.restartPolicyRules", len(rules), _RULES)
     for at, rule in enumerate(rules):

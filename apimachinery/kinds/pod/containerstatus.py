@@ -114,7 +114,4 @@ def _extended_resources(claim: PodExtendedResourceClaimStatus, spec: PodSpec) ->
         yield from common.label(f"{path}.requestName", mapping.get("requestName", ""))
         if at in duplicates:
             yield from (field.duplicate(f"{here}.{key}", value) for key, value in mapping.items())
-    if claim.get("resourceClaimName"):
-        yield from common.subdomain(f"{path}.resourceClaimName", claim["resourceClaimName"])
-    else:
-        yield field.required(f"{path}.resourceClaimName")
+    yield from common.required(f"{path}.resourceClaimName", claim.get("resourceClaimName"), common.subdomain)

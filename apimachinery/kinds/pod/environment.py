@@ -58,17 +58,15 @@ _DIVISORS = {
 }
 
 
-def variable_name(value: str) -> list[str]:
-    return [] if _ENV_NAME.fullmatch(value) else [_ENV_NAME_TEXT]
+def _variable_name(path: str, value: str) -> Iterator[Cause]:
+    if not _ENV_NAME.fullmatch(value):
+        yield field.invalid(path, value, _ENV_NAME_TEXT)
 
 
 def validate_env(variables: Sequence[Spec], path: str) -> Iterator[Cause]:
     for at, variable in enumerate(variables):
         here = f"{path}[{at}]"
-        if not variable.get("name"):
-            yield field.required(f"{here}.name")
-        else:
-            yield from checks.each(f"{here}.name", variable["name"], variable_name)
+        yield from common.required(f"{here}.name", variable.get("name"), _variable_name)
         if (source := variable.get("valueFrom")) is not None:
             yield from _value_from(source, variable.get("value", ""), f"{here}.valueFrom")
 
@@ -108,16 +106,9 @@ def _key_reference(reference: Spec, path: str) -> Iterator[Cause]:
 
 def _file_key(reference: Spec, path: str) -> Iterator[Cause]:
     """A reference to a variable in a file that another container has written."""
-    rules = {"key": variable_name, "volumeName": meta.dns1123_label}
-    for name, rule in rules.items():
-        if not reference.get(name):
-            yield field.required(f"{path}.{name}")
-        else:
-            yield from checks.each(f"{path}.{name}", reference[name], rule)
-    if not reference.get("path"):
-        yield field.required(f"{path}.path")
-    else:
-        yield from checks.no_steps_back(f"{path}.path", reference["path"])
+    yield from common.required(f"{path}.key", reference.get("key"), _variable_name)
+    yield from common.required(f"{path}.volumeName", reference.get("volumeName"), common.label)
+    yield from common.required(f"{path}.path", reference.get("path"), checks.no_steps_back)
 
 
 def field_reference(reference: Spec, allowed: Sequence[str], path: str) -> Iterator[Cause]:
@@ -166,7 +157,7 @@ def validate_env_from(sources: Sequence[Spec], path: str) -> Iterator[Cause]:
     for at, source in enumerate(sources):
         here = f"{path}[{at}]"
         if prefix := source.get("prefix"):
-            yield from checks.each(f"{here}.prefix", prefix, variable_name)
+            yield from _variable_name(f"{here}.prefix", prefix)
         given = [name for name in ("configMapRef", "secretRef") if source.get(name) is not None]
         for name in given:
             if not source[name].get("name"):

@@ -53,10 +53,7 @@ def _sub_paths(mount: Spec, path: str, mounts: str) -> Iterator[Cause]:
 
 def _propagation(mount: Spec, container: Spec, mounts: str) -> Iterator[Cause]:
     mode, here = mount.get("mountPropagation"), f"{mounts}.mountPropagation"
-    if mode is None:
-        return
-    if mode not in _PROPAGATIONS:
-        yield field.not_supported(here, mode, _PROPAGATIONS)
+    yield from checks.supported(here, mode, _PROPAGATIONS)
     if mode == "Bidirectional" and not (container.get("securityContext") or {}).get("privileged"):
         detail = "Bidirectional mount propagation is available only to privileged containers"
         yield field.forbidden(here, detail)

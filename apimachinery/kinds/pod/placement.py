@@ -199,8 +199,7 @@ def validate_spreading(constraints: Sequence[Spec], path: str) -> Iterator[Cause
                 detail = f"can only use minDomains if whenUnsatisfiable=DoNotSchedule, not {when}"
                 yield field.invalid(f"{here}.minDomains", domains, detail)
         for name in ("nodeAffinityPolicy", "nodeTaintsPolicy"):
-            if (policy := constraint.get(name)) is not None and policy not in ("Honor", "Ignore"):
-                yield field.not_supported(f"{here}.{name}", policy, ("Honor", "Ignore"))
+            yield from checks.supported(f"{here}.{name}", constraint.get(name), ("Honor", "Ignore"))
         yield from _label_keys(constraint, here)
         if (selector := constraint.get("labelSelector")) is not None:
             yield from selectors.validate_label_selector(selector, f"{here}.labelSelector")

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from apimachinery import field, meta, selectors
 from apimachinery.errors import Cause
-from apimachinery.kinds import checks
+from apimachinery.kinds import checks, common
 from apimachinery.kinds.pod.context import Spec
 from apimachinery.kinds.pod.volumefiles import validate_fields, validate_keys
 
@@ -59,10 +59,7 @@ def _fields(source: Spec, path: str, _: str) -> Iterator[Cause]:
 
 def _token(token: Spec, path: str, volume: str) -> Iterator[Cause]:
     yield from checks.token_seconds(f"{path}.expirationSeconds", token.get("expirationSeconds", 0))
-    if not token.get("path"):
-        yield field.required(f"{volume}.path")
-    else:
-        yield from checks.own_file(f"{volume}.path", token["path"])
+    yield from common.required(f"{volume}.path", token.get("path"), checks.own_file)
 
 
 def _bundle(bundle: Spec, path: str, _: str) -> Iterator[Cause]:
@@ -83,10 +80,7 @@ def _bundle(bundle: Spec, path: str, _: str) -> Iterator[Cause]:
             yield from selectors.validate_label_selector(selector, f"{path}.labelSelector")
     else:
         yield field.required(path, "either name or signerName must be specified")
-    if not bundle.get("path"):
-        yield field.required(f"{path}.path")
-    else:
-        yield from checks.own_file(f"{path}.path", bundle["path"])
+    yield from common.required(f"{path}.path", bundle.get("path"), checks.own_file)
 
 
 def _bundle_name(name: str, path: str) -> Iterator[Cause]:

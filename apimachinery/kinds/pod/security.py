@@ -39,9 +39,7 @@ def validate_pod_context(spec: Spec, path: str) -> Iterator[Cause]:
 
 
 def _choice(context: Spec, path: str, name: str, allowed: Sequence[str]) -> Iterator[Cause]:
-    value = context.get(name)
-    if value is not None and value not in allowed:
-        yield field.not_supported(f"{path}.{name}", value, allowed)
+    return checks.supported(f"{path}.{name}", context.get(name), allowed)
 
 
 def _profiles(context: Spec, path: str) -> Iterator[Cause]:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from apimachinery import field
 from apimachinery.errors import Cause
-from apimachinery.kinds import checks
+from apimachinery.kinds import checks, common
 from apimachinery.kinds.pod.context import Spec
 from apimachinery.kinds.pod.environment import VOLUME_FIELDS, field_reference, resource_reference
 
@@ -25,14 +25,14 @@ def validate_keys(source: Spec, path: str) -> Iterator[Cause]:
         here = f"{path}.items[{at}]"
         if not item.get("key"):
             yield field.required(f"{here}.key")
-        yield from _file_path(item, here)
+        yield from common.required(f"{here}.path", item.get("path"), checks.own_file)
         yield from validate_mode(item, here, "mode")
 
 
 def validate_fields(source: Spec, path: str) -> Iterator[Cause]:
     """Validate the `items` of a downwardAPI volume. Kubernetes reports faults with the path of the volume."""
     for item in source.get("items") or ():
-        yield from _file_path(item, path)
+        yield from common.required(f"{path}.path", item.get("path"), checks.own_file)
         reference, resource = item.get("fieldRef"), item.get("resourceFieldRef")
         if reference is not None:
             yield from field_reference(reference, VOLUME_FIELDS, f"{path}.fieldRef")
@@ -44,10 +44,3 @@ def validate_fields(source: Spec, path: str) -> Iterator[Cause]:
         else:
             yield field.required(path, "one of fieldRef and resourceFieldRef is required")
         yield from validate_mode(item, path, "mode")
-
-
-def _file_path(item: Spec, path: str) -> Iterator[Cause]:
-    if not item.get("path"):
-        yield field.required(f"{path}.path")
-    else:
-        yield from checks.own_file(f"{path}.path", item["path"])

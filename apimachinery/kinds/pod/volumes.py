@@ -38,7 +38,7 @@ def validate_volumes(
     made = _claims_made(volumes, pod)
     for at, volume in enumerate(volumes):
         here, name = f"{path}[{at}]", volume.get("name", "")
-        found = [*_source(volume, here, pod), *_name(name, f"{here}.name")]
+        found = [*_source(volume, here, pod), *common.required(f"{here}.name", name, common.label)]
         if name in good:
             found.append(field.duplicate(f"{here}.name", name))
         if not found:
@@ -56,13 +56,6 @@ def _claims_made(volumes: Sequence[Spec], pod: Spec | None) -> set[str]:
     if not pod or not pod.get("name"):
         return set()
     return {f"{pod['name']}-{item.get('name', '')}" for item in volumes if item.get("ephemeral") is not None}
-
-
-def _name(name: str, path: str) -> Iterator[Cause]:
-    if name:
-        yield from common.label(path, name)
-    else:
-        yield field.required(path)
 
 
 def _source(volume: Spec, path: str, pod: Spec | None) -> Iterator[Cause]:
@@ -149,19 +142,15 @@ def _nfs_path(source: Spec, path: str) -> Iterator[Cause]:
 
 
 def _iscsi(source: Spec, path: str) -> Iterator[Cause]:
-    target = source.get("iqn", "")
-    if not target:
-        yield field.required(f"{path}.iqn")
-    else:
-        yield from _iscsi_address(target, f"{path}.iqn")
+    yield from common.required(f"{path}.iqn", source.get("iqn"), _iscsi_address)
     yield from _number("lun", checks.between(0, 255))(source, path)
     if (source.get("chapAuthDiscovery") or source.get("chapAuthSession")) and "secretRef" not in source:
         yield field.required(f"{path}.secretRef")
     if (initiator := source.get("initiatorName")) is not None:
-        yield from _iscsi_address(initiator, f"{path}.initiatorname")
+        yield from _iscsi_address(f"{path}.initiatorname", initiator)
 
 
-def _iscsi_address(value: str, path: str) -> Iterator[Cause]:
+def _iscsi_address(path: str, value: str) -> Iterator[Cause]:
     form = _ISCSI_FORMS.get(value[:3])
     if form is None:
         yield field.invalid(path, value, "must be valid format starting with iqn, eui, or naa")
@@ -237,8 +226,7 @@ _AZURE_FORMS = {
 
 def _azure_disk(source: Spec, path: str) -> Iterator[Cause]:
     for name, allowed in (("cachingMode", _AZURE_CACHING), ("kind", _AZURE_KINDS)):
-        if source.get(name) is not None and source[name] not in allowed:
-            yield field.not_supported(f"{path}.{name}", source[name], allowed)
+        yield from checks.supported(f"{path}.{name}", source.get(name), allowed)
     if source.get("kind") is not None:
         start, form = _AZURE_FORMS[source["kind"] == "Managed"]
         if not source.get("diskURI", "").startswith(start):
@@ -246,7 +234,7 @@ def _azure_disk(source: Spec, path: str) -> Iterator[Cause]:
 
 
 def _storage_os(source: Spec, path: str) -> Iterator[Cause]:
-    yield from _name(source.get("volumeName", ""), f"{path}.volumeName")
+    yield from common.required(f"{path}.volumeName", source.get("volumeName"), common.label)
     if namespace := source.get("volumeNamespace"):
         yield from common.label(f"{path}.volumeNamespace", namespace)
 

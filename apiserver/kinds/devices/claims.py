@@ -111,10 +111,7 @@ def _request(request: Mapping[str, Any], path: str) -> Iterator[Cause]:
 
 
 def _exactly(wanted: Mapping[str, Any], path: str) -> Iterator[Cause]:
-    if not wanted.get("deviceClassName"):
-        yield field.required(f"{path}.deviceClassName")
-    else:
-        yield from common.subdomain(f"{path}.deviceClassName", wanted["deviceClassName"])
+    yield from common.required(f"{path}.deviceClassName", wanted.get("deviceClassName"), common.subdomain)
     mode, count = wanted.get("allocationMode"), wanted.get("count")
     yield from checks.supported(f"{path}.allocationMode", mode, MODES)
     if mode == "All" and count:

@@ -22,7 +22,7 @@ def validate_counter_sets(counter_sets: Sequence[CounterSet], path: str) -> Iter
     yield from parts.at_most(path, counter_sets, MAX_COUNTER_SETS)
     yield from parts.distinct(path, [each.get("name") for each in counter_sets])
     for at, each in enumerate(counter_sets):
-        yield from _set_name(each.get("name", ""), f"{path}[{at}].name")
+        yield from common.required(f"{path}[{at}].name", each.get("name"), common.label)
         yield from _counters(each.get("counters", {}), f"{path}[{at}].counters")
 
 
@@ -31,7 +31,7 @@ def validate_device(device: Device, path: str) -> Iterator[Cause]:
     yield from parts.at_most(here, consumed, MAX_CONSUMED_SETS)
     yield from parts.distinct(here, [each.get("counterSet") for each in consumed])
     for at, each in enumerate(consumed):
-        yield from _set_name(each.get("counterSet", ""), f"{here}[{at}].counterSet")
+        yield from common.required(f"{here}[{at}].counterSet", each.get("counterSet"), common.label)
         yield from _counters(each.get("counters", {}), f"{here}[{at}].counters")
     for name, capacity in device.get("capacity", {}).items():
         here = f"{path}.capacity[{name}].requestPolicy"
@@ -39,13 +39,6 @@ def validate_device(device: Device, path: str) -> Iterator[Cause]:
             yield from _request_policy(capacity, here)
         elif "requestPolicy" in capacity:
             yield field.forbidden(here, "allowMultipleAllocations must be true")
-
-
-def _set_name(name: str, path: str) -> Iterator[Cause]:
-    if name:
-        yield from common.label(path, name)
-    else:
-        yield field.required(path)
 
 
 def _counters(counters: Mapping[str, Counter], path: str) -> Iterator[Cause]:
