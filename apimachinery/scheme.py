@@ -89,7 +89,8 @@ class Strategy:
     - `stamp` sets the server's time, which it gets as text. It runs after `prepare_*`.
     - `after_update` gets the new and the old object once an update is stored, also that of a subresource.
     - `after_read` repairs an object that was just read from etcd, before any conversion.
-    - `fields` returns the selectable fields other than metadata.name and metadata.namespace.
+    - `fields` returns the selectable fields other than metadata.name and metadata.namespace. It returns all
+      of them for any object, even an empty one.
     """
 
     default: Callable[[OfKind], None] = _keep
@@ -168,7 +169,6 @@ class Kind:
     strategy: Strategy = field(default_factory=Strategy)
     scale: Scale | None = None
     scales: Mapping[str, Scale | None] | None = None  # of each version of a custom resource, by apiVersion
-    selectable_fields: tuple[str, ...] = ()  # other than metadata.name and metadata.namespace
     # A kind that shares the storage of another (events) is stored as that kind. These functions convert it.
     stored_version: str = ""  # the apiVersion of stored objects; by default its own
     to_storage: Callable[[Object], Object] | None = None
@@ -194,6 +194,7 @@ class Kind:
     name_rule: str = "subdomain"  # a key of meta.NAME_RULES: the format of metadata.name
     api_version: str = field(init=False)
     group_resource: str = field(init=False)
+    selectable_fields: tuple[str, ...] = field(init=False)
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "storage_prefix", self.storage_prefix or self.resource)
@@ -202,6 +203,7 @@ class Kind:
         object.__setattr__(self, "api_version", f"{self.group}/{self.version}".removeprefix("/"))
         object.__setattr__(self, "stored_version", self.stored_version or self.api_version)
         object.__setattr__(self, "group_resource", f"{self.resource}.{self.group}".removesuffix("."))
+        object.__setattr__(self, "selectable_fields", tuple(self.strategy.fields({})))
 
 
 class Scheme:

@@ -126,17 +126,5 @@ KINDS = (
             fields=_fields,
             default_grace_seconds=GRACE_SECONDS,
         ),
-        selectable_fields=(
-            "spec.nodeName",
-            "spec.host",
-            "spec.restartPolicy",
-            "spec.schedulerName",
-            "spec.serviceAccountName",
-            "spec.hostNetwork",
-            "status.phase",
-            "status.podIP",
-            "status.podIPs",
-            "status.nominatedNodeName",
-        ),
     ),
 )

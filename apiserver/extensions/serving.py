@@ -117,7 +117,6 @@ def _kind(crd: Object, version: Object, converter: Converter | None) -> CustomKi
         strategy=replace(strategy, prepare_create=_refuser(crd)) if terminating else strategy,
         scale=scale,
         scales=_scales_of(spec),
-        selectable_fields=tuple(path.lstrip(".") for path in selectable),
         to_storage=_writer(stored, None if stored == api_version else schemas_of(crd)[stored]),
         from_storage=_reader(api_version, None if converter else schemas_of(crd), schema),
         converter=converter,

@@ -243,7 +243,6 @@ KINDS = (
             fields=common.status_fields("spec.signerName"),
             has_generation=False,
         ),
-        selectable_fields=("spec.signerName",),
         name_rule="path-segment",
     ),
 )

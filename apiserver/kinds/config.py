@@ -206,7 +206,6 @@ SECRET = Kind(
         fields=common.status_fields("type"),
         has_generation=False,
     ),
-    selectable_fields=("type",),
 )
 
 KINDS = (CONFIG_MAP, SECRET)

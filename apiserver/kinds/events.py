@@ -231,13 +231,6 @@ KINDS = (
             allow_create_on_update=True,
         ),
         name_rule="path-segment",
-        selectable_fields=(
-            *(f"involvedObject.{name}" for name in _OBJECT_FIELDS),
-            "reason",
-            "reportingComponent",
-            "source",
-            "type",
-        ),
     ),
     Kind(
         group="events.k8s.io",
@@ -259,13 +252,6 @@ KINDS = (
             fields=_fields_new,
             has_generation=False,
             allow_create_on_update=True,
-        ),
-        selectable_fields=(
-            *(f"regarding.{name}" for name in _OBJECT_FIELDS),
-            "reason",
-            "reportingController",
-            "source",
-            "type",
         ),
     ),
 )

@@ -265,7 +265,6 @@ JOB = Kind(
             "remove them or set propagationPolicy=Orphan to suppress this warning"
         ),
     ),
-    selectable_fields=("status.successful",),
 )
 
 KINDS = (JOB,)

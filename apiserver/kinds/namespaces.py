@@ -80,7 +80,6 @@ KINDS = (
             fields=_fields,
             has_generation=False,
         ),
-        selectable_fields=("status.phase", "name"),
         name_rule="label",
     ),
 )

@@ -250,6 +250,5 @@ KINDS = (
             fields=_fields,
             has_generation=False,
         ),
-        selectable_fields=("spec.unschedulable",),
     ),
 )

@@ -67,7 +67,6 @@ REPLICA_SET = Kind(
         fields=_fields,
     ),
     scale=Scale(),
-    selectable_fields=("status.replicas",),
 )
 
 
@@ -120,7 +119,6 @@ REPLICATION_CONTROLLER = Kind(
         default_propagation="Orphan",
     ),
     scale=Scale(),
-    selectable_fields=("status.replicas",),
 )
 
 KINDS = (REPLICA_SET, REPLICATION_CONTROLLER)

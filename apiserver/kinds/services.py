@@ -155,7 +155,6 @@ SERVICE = Kind(
         has_generation=False,
         allow_create_on_update=True,
     ),
-    selectable_fields=("spec.clusterIP", "spec.type"),
     name_rule="label",
 )
 

@@ -24,8 +24,6 @@ def _state(claim: Object) -> str:
     return ",".join([*states, "reserved"] if status.get("reservedFor") else states)
 
 
-SLICE_FIELDS = ("spec.nodeName", "spec.driver")
-
 KINDS = (
     Kind(
         group=GROUP,
@@ -90,8 +88,7 @@ KINDS = (
             validate=slices.validate,
             validate_update=slices.validate_update,
             stamp=slices.stamp_taints,
-            fields=common.status_fields(*SLICE_FIELDS),
+            fields=common.status_fields("spec.nodeName", "spec.driver"),
         ),
-        selectable_fields=SLICE_FIELDS,
     ),
 )
