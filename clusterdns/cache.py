@@ -94,64 +94,47 @@ def key_of(query: bytes) -> bytes:
 class Cache:
     """A cache of DNS messages. When it is full, it drops the least recently used one.
 
-    Negative responses have a limit of their own, so a flood of names that do not exist
+    Negative responses get a cache of their own, so a flood of names that do not exist
     does not displace others.
     """
 
     def __init__(self, capacity: int = CAPACITY, max_ttl: int = MAX_TTL) -> None:
         self._capacity, self._max_ttl = capacity, max_ttl
-        self._found: OrderedDict[bytes, _Entry] = OrderedDict()
-        self._denied: OrderedDict[bytes, _Entry] = OrderedDict()
+        self._entries: OrderedDict[bytes, _Entry] = OrderedDict()
 
-    @property
-    def sizes(self) -> tuple[int, int]:
-        """The number of cached messages: positive and negative ones."""
-        return len(self._found), len(self._denied)
+    def __len__(self) -> int:
+        return len(self._entries)
 
-    def get(self, query: bytes, now: float) -> tuple[bytes, str] | None:
-        """The cached response to `query`, and its kind: `success` or `denial`.
-
-        It has the id of the query, and its TTLs are reduced by its age.
-        """
+    def get(self, query: bytes, now: float) -> bytes | None:
+        """The cached response to `query`. It has the id of the query, and its TTLs are reduced by its age."""
         key = key_of(query)
-        for space, kind in ((self._found, "success"), (self._denied, "denial")):
-            entry = space.get(key)
-            if entry is None:
-                continue
-            if entry.expires <= now:
-                del space[key]
-                continue
-            space.move_to_end(key)
-            return _aged(entry, query, int(now - entry.stored)), kind
-        return None
+        entry = self._entries.get(key)
+        if entry is None or entry.expires <= now:
+            self._entries.pop(key, None)
+            return None
+        self._entries.move_to_end(key)
+        return _aged(entry, query, int(now - entry.stored))
 
-    def put(self, query: bytes, message: bytes, now: float) -> bool:
-        """Cache a response. False if that is not allowed: it is truncated, failed, or has no duration."""
+    def put(self, query: bytes, message: bytes, now: float) -> None:
+        """Cache a response, unless it is truncated, failed, or has no duration."""
         rcode = message[3] & 0x0F if len(message) >= _HEADER else -1
         if rcode not in (NOERROR, NXDOMAIN) or message[2] & _TRUNCATED:
-            return False
+            return
         try:
             found = layout(message)
         except Malformed:
-            return False
-        positive = rcode == NOERROR and found.answers > 0
-        if positive:
+            return
+        if rcode == NOERROR and found.answers > 0:
             seconds = min(self._max_ttl, *(ttl for _, ttl in found.ttls))
-        elif found.denial is None:
-            # RFC 2308 5: a negative response without SOA must not be cached.
-            return False
-        else:
-            seconds = min(self._max_ttl, found.denial)
+        else:  # RFC 2308 5: a negative response without SOA must not be cached.
+            seconds = min(self._max_ttl, found.denial or 0)
         if seconds <= 0:
-            return False
+            return
         key = key_of(query)
-        space, other = (self._found, self._denied) if positive else (self._denied, self._found)
-        other.pop(key, None)
-        space[key] = _Entry(message, now, now + seconds, found.ttls)
-        space.move_to_end(key)
-        if len(space) > self._capacity:
-            space.popitem(last=False)
-        return True
+        self._entries[key] = _Entry(message, now, now + seconds, found.ttls)
+        self._entries.move_to_end(key)
+        if len(self._entries) > self._capacity:
+            self._entries.popitem(last=False)
 
 
 def _aged(entry: _Entry, query: bytes, age: int) -> bytes:

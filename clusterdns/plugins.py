@@ -214,7 +214,7 @@ class Chain:
             self.caches[kind].put(
                 query.data, cache.capped(response, self.block.cache[kind].max_ttl), time.monotonic()
             )
-            metrics.cache_entries.labels(*self._labels, kind).set(sum(self.caches[kind].sizes))
+            metrics.cache_entries.labels(*self._labels, kind).set(len(self.caches[kind]))
         return Reply(wire.fitting(query, response), "forward")
 
     def _error(self, query: wire.Query, rcode: str, cause: str) -> Reply:
@@ -230,7 +230,7 @@ class Chain:
         for kind, responses in self.caches.items():
             if cached := responses.get(query.data, time.monotonic()):
                 metrics.cache_hits.labels(*self._labels, kind).inc()
-                return Reply(wire.fitting(query, cached[0]), "cache")
+                return Reply(wire.fitting(query, cached), "cache")
         metrics.cache_misses.labels(*self._labels).inc()
         return None
 

@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
+from unittest import mock
+
 import pytest
 from dnslib import CNAME, EDNS0, QTYPE, RCODE, RR, SOA, A, DNSRecord
 
+from clusterdns import corefile, wire
 from clusterdns.cache import Cache, Malformed, layout
+from clusterdns.plugins import Chain
 
 ASKED = DNSRecord.question("Example.org")
 QUERY = bytes(ASKED.pack())
@@ -69,12 +74,11 @@ def test_ttls_grow_older_and_the_id_is_the_clients() -> None:
     again = DNSRecord.question("eXAMPLE.ORG")
     found = cache.get(bytes(again.pack()), 107.9)
     assert found is not None
-    message = DNSRecord.parse(found[0])
+    message = DNSRecord.parse(found)
     assert message.header.id == again.header.id
     assert [rr.ttl for rr in message.rr] == [13, 23]
-    assert bytes(found[0])[12:25] == bytes(again.pack())[12:25]
+    assert found[12:25] == bytes(again.pack())[12:25]
     assert message.ar[0].edns_len == 1232
-    assert found[1] == "success"
 
 
 def test_only_an_equal_query_gets_it() -> None:
@@ -86,27 +90,25 @@ def test_only_an_equal_query_gets_it() -> None:
     assert cache.get(bytes(DNSRecord.question("example.org", "AAAA").pack()), 0.0) is None
 
 
-def test_the_least_recently_used_goes_first_and_denials_have_their_own_limit() -> None:
+def test_the_least_recently_used_goes_first() -> None:
     cache = Cache(capacity=2)
-    queries = [bytes(DNSRecord.question(f"{name}.org").pack()) for name in "abcdef"]
+    queries = [bytes(DNSRecord.question(f"{name}.org").pack()) for name in "abc"]
     for query in queries[:2]:
         cache.put(query, reply_with(30, 30), 0.0)
     assert cache.get(queries[0], 1.0)
-    for query in queries[3:]:
-        cache.put(query, denial(30, 30), 1.0)
     cache.put(queries[2], reply_with(30, 30), 1.0)
-    assert [cache.get(query, 2.0) is not None for query in queries] == [True, False, True, False, True, True]
-    assert cache.sizes == (2, 2)
+    assert [cache.get(query, 2.0) is not None for query in queries] == [True, False, True]
+    assert len(cache) == 2
 
 
-def test_a_response_takes_the_place_of_a_denial() -> None:
-    cache = Cache()
-    cache.put(QUERY, denial(30, 30), 0.0)
-    cache.put(QUERY, reply_with(30, 30), 0.0)
-    found = cache.get(QUERY, 0.0)
-    assert found is not None
-    assert found[1] == "success"
-    assert cache.sizes == (1, 0)
+def test_denials_have_their_own_limit() -> None:
+    [block] = corefile.settings(". {\nforward . 127.0.0.1\ncache {\nsuccess 2\ndenial 2\n}\n}").blocks
+    chain = Chain(block, None, lambda: True)
+    upstream = mock.AsyncMock(**{"exchange.side_effect": [reply_with(30, 30)] + [denial(30, 30)] * 3})
+    for name in "abcd":
+        query = wire.parse(bytes(DNSRecord.question(f"{name}.org").pack()), tcp=False)
+        asyncio.run(chain._forward(upstream, query, f"{name}.org."))
+    assert {kind: len(cache) for kind, cache in chain.caches.items()} == {"success": 1, "denial": 2}
 
 
 def test_a_message_that_ends_too_early() -> None:
