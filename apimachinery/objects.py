@@ -117,6 +117,11 @@ def is_terminating(obj: AnyObject) -> bool:
     return bool(meta(obj).get("deletionTimestamp"))
 
 
+def is_finished(pod: AnyObject) -> bool:
+    """True for Succeeded or Failed pods: their containers will not run again."""
+    return status(pod).get("phase") in ("Succeeded", "Failed")
+
+
 def key(obj: AnyObject) -> str:
     """The key in stores and work queues: `namespace/name`, or `name` for a cluster-scoped object."""
     fields = meta(obj)  # read once, because informers call this for every event

@@ -39,7 +39,7 @@ def _largest(one: Usage, other: Usage) -> Usage:
 
 def is_charged(pod: Object, now: float) -> bool:
     """False for finished pods, and for terminating ones after their grace period."""
-    if o.status(pod).get("phase") in ("Succeeded", "Failed"):
+    if o.is_finished(pod):
         return False
     grace = o.meta(pod).get("deletionGracePeriodSeconds")
     if not o.is_terminating(pod) or grace is None:

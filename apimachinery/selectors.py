@@ -236,9 +236,6 @@ def from_set(labels: Mapping[str, str]) -> LabelSelector:
     )
 
 
-from_label_selector = label_selector_from
-
-
 def format_label_selector(selector: Mapping[str, Any]) -> str:
     """A `metav1.LabelSelector` as tables show it: an expression keeps its `in`, even with one value."""
     texts = [(key, f"{key}={value}") for key, value in (selector.get("matchLabels") or {}).items()]

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Generic, TypeVar
 
 from apimachinery import api
-from apimachinery.selectors import from_label_selector
+from apimachinery.selectors import label_selector_from
 
 T = TypeVar("T")
 
@@ -23,7 +23,7 @@ class LabelIndex(Generic[T]):
 
     def select(self, selector: api.LabelSelector) -> list[T]:
         """Return the matching objects. An empty selector matches all objects."""
-        matches = from_label_selector(selector).matches
+        matches = label_selector_from(selector).matches
         return [each for each in self._candidates(selector) if matches(self._labels_of(each))]
 
     def _candidates(self, selector: api.LabelSelector) -> Sequence[T]:

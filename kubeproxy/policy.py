@@ -30,7 +30,7 @@ from typing import NamedTuple
 from apimachinery import api
 from apimachinery.api import NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort
 from apimachinery.objects import AnyObject
-from apimachinery.selectors import from_label_selector
+from apimachinery.selectors import label_selector_from
 from kubeproxy.family import IPV4, IPV6, IPFamily
 from kubeproxy.labelindex import LabelIndex
 from kubeproxy.rules import (
@@ -155,7 +155,7 @@ def role_of(pod: Pod, policies: Sequence[NetworkPolicy], namespaces: Mapping[str
 def _selects(policy: NetworkPolicy, namespace: str, labels: Mapping[str, str]) -> bool:
     if policy["metadata"]["namespace"] != namespace:
         return False
-    return from_label_selector(policy["spec"].get("podSelector") or {}).matches(labels)
+    return label_selector_from(policy["spec"].get("podSelector") or {}).matches(labels)
 
 
 class _Direction(NamedTuple):

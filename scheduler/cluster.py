@@ -53,11 +53,6 @@ _CAUSE_OF_NODE_CHANGE = {
 }
 
 
-def is_terminal(pod: Pod) -> bool:
-    """True if the pod's containers have ended for good. Its object may stay, but it holds no resources."""
-    return objects.status(pod).get("phase") in ("Succeeded", "Failed")
-
-
 def node_change(old: Node, new: Node) -> ClusterEvent:
     """The changes of a node that could matter to a refused pod. A mere heartbeat has none."""
     event = NOTHING
@@ -186,7 +181,7 @@ class Cluster:
 
     def _sync_pod(self, pod: Pod, old_nominated_node: str) -> None:
         """Put the pod where it belongs now: on a node, into the queue, or nowhere."""
-        if is_terminal(pod):
+        if objects.is_finished(pod):
             self.delete_pod(pod)
             return
         info = compile_pod(pod)

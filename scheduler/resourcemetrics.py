@@ -18,7 +18,6 @@ from apimachinery.api import Pod
 from componentbase import metrics
 from componentbase.health import Receive, Scope, Send, respond
 from kubeclient.delegated import App
-from scheduler.cluster import is_terminal
 
 PATH = "/metrics/resources"
 _LABELS = ("namespace", "pod", "node", "scheduler", "priority", "resource", "unit")
@@ -56,7 +55,7 @@ class _PodResources(Collector):
         limits = GaugeMetricFamily("kube_pod_resource_limit", "A pod's total limits.", labels=_LABELS)
         for pod in self._pods:
             spec = objects.spec(pod)
-            if spec.get("nodeName") and is_terminal(pod):
+            if spec.get("nodeName") and objects.is_finished(pod):
                 continue
             _add_samples(requests, pod, podresources.pod_requests(spec))
             _add_samples(limits, pod, podresources.pod_limits(spec))

@@ -60,7 +60,7 @@ class _Use:
 
 def _uses(pod: Object) -> Iterator[_Use]:
     """Yield the images that a pod will need again after a restore, except for Hardway's own."""
-    if workloads.has_terminated(pod) or workloads.MIRROR in o.annotations_of(pod):
+    if o.is_finished(pod) or workloads.MIRROR in o.annotations_of(pod):
         return
     for kind, status_kind in STATUSES.items():
         ids = {each["name"]: each.get("imageID") or "" for each in o.status(pod).get(status_kind) or ()}

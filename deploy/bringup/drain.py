@@ -116,7 +116,7 @@ class Drain:
     def pods(self) -> list[Object]:
         """Return the node's pods that have not terminated, except those that the options skip."""
         found = self._api.get(f"/api/v1/pods?fieldSelector=spec.nodeName%3D{self._node}")["items"]
-        return [pod for pod in found if not workloads.has_terminated(pod) and not self._is_skipped(pod)]
+        return [pod for pod in found if not o.is_finished(pod) and not self._is_skipped(pod)]
 
     def _is_skipped(self, pod: Object) -> bool:
         limit, due = self._options.skip_wait_for_delete_timeout, o.meta(pod).get("deletionTimestamp")

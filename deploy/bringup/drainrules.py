@@ -30,7 +30,7 @@ DEFAULTS = DrainOptions()
 def refusals(pods: Iterable[Object], options: DrainOptions) -> Iterator[str]:
     """Yield a line for each reason why one of a node's pods may not be deleted, with the option for it."""
     for pod in pods:
-        if workloads.has_terminated(pod) or workloads.MIRROR in o.annotations_of(pod):
+        if o.is_finished(pod) or workloads.MIRROR in o.annotations_of(pod):
             continue
         owner, name = o.controller_of(pod), f"pod {o.key(pod)}"
         if owner is not None and owner["kind"] == "DaemonSet":

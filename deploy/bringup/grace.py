@@ -18,7 +18,7 @@ from functools import partial
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy.access.control import Control, HostDown, Refused
-from deploy.inventory import keys, volumes, workloads
+from deploy.inventory import keys, volumes
 from deploy.plan.state import State
 from deploy.plan.units import CONTAINERD_SOCKET
 from deploy.system import cgroups, namespaces
@@ -45,7 +45,7 @@ def _outlives_down(volume: Object) -> bool:
 def seconds_for(pod: Object, limit: float | None) -> float:
     """Return the pod's grace period in seconds, capped by a limit. 0 means the pod stops with its host."""
     has_claims = bool(volumes.claims_of(pod))
-    if workloads.has_terminated(pod):
+    if o.is_finished(pod):
         return 0
     if pod["metadata"].get("namespace") == volumes.SYSTEM and not has_claims:
         return 0  # other pods may need cluster DNS and the pod network until they exit

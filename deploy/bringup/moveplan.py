@@ -60,7 +60,7 @@ class Planner:
         self._source = source
         self._placement = Placement(stored, source)
         pods = objects.below(stored, volumes.STORED_PODS)
-        self._pods = [pod for pod in pods if not workloads.has_terminated(pod)]
+        self._pods = [pod for pod in pods if not o.is_finished(pod)]
         self._folders = {volume.path: folder for volume, folder in inventory.on(source)}
         self._counts = Counter(volume.host for volume in inventory.volumes)
 

@@ -44,7 +44,7 @@ class Placement:
             node = o.spec(pod).get("nodeName")
             if node == source:
                 leaving.add(o.uid(pod))
-            elif node in self.nodes and not workloads.has_terminated(pod) and not o.is_terminating(pod):
+            elif node in self.nodes and not o.is_finished(pod) and not o.is_terminating(pod):
                 self._columns.add_pod(compile_pod(pod), node)
         self._add_storage()
         self._add_devices(leaving)

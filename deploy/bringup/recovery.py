@@ -48,7 +48,7 @@ class Expected:
         pods = api.get("/api/v1/pods")["items"]
         ready = workloads.ready_counts(pods, self.dead)
         completed = {workloads.of(pod) for pod in pods if o.status(pod).get("phase") == "Succeeded"}
-        alive = {workloads.of(pod) for pod in pods if not workloads.has_terminated(pod)}
+        alive = {workloads.of(pod) for pod in pods if not o.is_finished(pod)}
         found = []
         for workload, before in sorted(self.counts.items()):
             if ready[workload] >= before or (workload.kind == "Pod" and workload in completed):

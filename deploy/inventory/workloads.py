@@ -35,15 +35,10 @@ def of(pod: o.AnyObject) -> Workload:
     return Workload(owner["apiVersion"], owner["kind"], namespace, owner["name"])
 
 
-def has_terminated(pod: Object) -> bool:
-    """Return True if the pod's phase is Succeeded or Failed."""
-    return o.status(pod).get("phase") in ("Succeeded", "Failed")
-
-
 def is_evictable(pod: Object) -> bool:
     """Return True if a drain evicts the pod: it has not terminated, and is not a mirror or DaemonSet pod."""
     stays = any(owner["kind"] == "DaemonSet" for owner in o.owner_references(pod))
-    return not stays and not has_terminated(pod) and MIRROR not in o.annotations_of(pod)
+    return not stays and not o.is_finished(pod) and MIRROR not in o.annotations_of(pod)
 
 
 def is_ready(pod: Object) -> bool:

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from apimachinery import objects as o
 from apimachinery.api import NetworkPolicy, Pod
 from apimachinery.objects import AnyObject
-from apimachinery.selectors import from_label_selector
+from apimachinery.selectors import label_selector_from
 from deploy.bringup.finding import Finding, Topic
 from hardway.probes.snapshot import Snapshot
 from kubeproxy import policy
@@ -97,13 +97,13 @@ class Policies:
         """Describe a NetworkPolicy peer, with a note if its selectors match no namespace or pod."""
         if block := peer.get("ipBlock"):
             return " except ".join([block["cidr"], *(block.get("except") or ())])
-        selector = from_label_selector(peer.get("podSelector") or {})
+        selector = label_selector_from(peer.get("podSelector") or {})
         text = "all pods" if selector.is_empty else f"pods with {selector}"
         spaces = [namespace]
         if peer.get("namespaceSelector") is None:
             text += f" in the namespace {namespace}"
         else:
-            chosen = from_label_selector(peer["namespaceSelector"])
+            chosen = label_selector_from(peer["namespaceSelector"])
             text += " in any namespace" if chosen.is_empty else f" in namespaces with {chosen}"
             spaces = [o.name(each) for each in self._objects.namespaces if chosen.matches(o.labels(each))]
         if not spaces:

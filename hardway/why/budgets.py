@@ -8,7 +8,6 @@ from apimachinery.objects import Object
 from hardway.why import components as by
 from hardway.why.chain import Chain, Step, count, listed
 from hardway.why.clusterstate import ClusterState
-from hardway.why.workloads import is_finished
 from kubeclient import resources as r
 
 MAX_PODS = 10
@@ -39,7 +38,7 @@ def budget(cluster: ClusterState, obj: Object) -> Chain:
         title = "It cannot count its pods, so it blocks all evictions"
         return [Step(obj, title, by.DISRUPTION, condition.get("message", ""), advice)]
     found = cluster.find(r.PODS, o.namespace(obj))
-    pods = [pod for pod in found or () if not is_finished(pod) and _selects(obj, dict(o.labels(pod)))]
+    pods = [pod for pod in found or () if not o.is_finished(pod) and _selects(obj, dict(o.labels(pod)))]
     if not pods:
         return [] if found is None else _without_pods(cluster, obj)
     if status.get("disruptionsAllowed"):
@@ -112,7 +111,7 @@ def drain(cluster: ClusterState, node: Object) -> Chain:
                 Step(node, f"It is cordoned, and a drain is blocked by pod {o.key(pod)}", by.CORDON),
                 *cause,
             ]
-    active = [pod for pod in pods if not is_finished(pod)]
+    active = [pod for pod in pods if not o.is_finished(pod)]
     if bare := [o.key(pod) for pod in active if not o.controller_of(pod)]:
         cluster.note(f"A drain needs `--force` for pods that no controller replaces: {listed(bare)}.")
     if local := [

@@ -31,7 +31,7 @@ from hardway.why.live.outcome import Outcome, step, title_of
 from hardway.why.pods import ENDS_IN_ERROR
 from hardway.why.services import PING, UNDECLARED
 from hardway.why.terminal import Reader
-from hardway.why.workloads import MAX_PODS, is_finished
+from hardway.why.workloads import MAX_PODS
 from kubeclient.resources import NODES, PODS
 
 WORKLOADS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "ReplicationController", "Job")
@@ -230,7 +230,7 @@ def _check_program(cluster: _Cluster, explanation: Explanation) -> Explanation:
             explanation = kubeletprobes.check(cluster.seen, last, cluster.extend).added_to(explanation)
         if not explanation.chain[-1].log or ".resources" in last.field:  # the cause is not in the log
             return explanation
-    if not pods or not (o.status(pods[0]).get("podIP") or is_finished(dict(pods[0]))):
+    if not pods or not (o.status(pods[0]).get("podIP") or o.is_finished(pods[0])):
         return explanation
     outcome = dependencies.of_pod(
         cluster.seen, cluster.resolved(pods[0]), cluster.log, cluster.extend, is_broken=bool(last)

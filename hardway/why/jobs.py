@@ -13,7 +13,7 @@ from hardway.why import components as by
 from hardway.why import daemons, messages, refusals
 from hardway.why.chain import Chain, Step, count, shorten
 from hardway.why.clusterstate import ClusterState, said, seen_at
-from hardway.why.workloads import is_finished, selector_of, worst_pod
+from hardway.why.workloads import selector_of, worst_pod
 from kubeclient.resources import EVENTS, JOBS, PODS
 
 SKIPS = ("UnparseableSchedule", "InvalidSchedule", "UnknownTimeZone", "MissSchedule", "JobAlreadyActive")
@@ -40,7 +40,7 @@ def job(cluster: ClusterState, obj: Object) -> Chain:
             return _failed(cluster, obj, end, [pod for pod in pods if not o.is_terminating(pod)])
     if o.spec(obj).get("parallelism") == 0:
         return [Step(obj, "Its `parallelism` is 0, so it starts no pods", by.JOB, may_be_meant=True)]
-    active = [pod for pod in pods if not is_finished(pod)]
+    active = [pod for pod in pods if not o.is_finished(pod)]
     if not active and (words := refusals.last_refusal(cluster, obj)):
         return refusals.refused(cluster, obj, words)
     cause = worst_pod(cluster, active or pods)

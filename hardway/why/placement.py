@@ -168,7 +168,7 @@ def _host_ports(pod: Object) -> set[str]:
 def _port_holder(cluster: ClusterState, pod: Object) -> str:
     for other in cluster.all(PODS):
         node, common = o.spec(other).get("nodeName"), _host_ports(pod) & _host_ports(other)
-        is_active = o.status(other).get("phase") not in ("Succeeded", "Failed")
+        is_active = not o.is_finished(other)
         if common and is_active and node and node in (_pinned(pod) or {node}):
             return f"Pod {o.key(other)} has the port {min(common)} on {node}."
     return ""

@@ -137,7 +137,7 @@ def _selected(cluster: ClusterState, obj: Object) -> Chain:
     found = cluster.find(PODS, o.namespace(obj), labels=str(selectors.from_set(o.spec(obj)["selector"])))
     if found is None:
         return []
-    pods = [pod for pod in found if not workloads.is_finished(pod)]
+    pods = [pod for pod in found if not o.is_finished(pod)]
     if not pods:
         return _without_pods(cluster, obj)
     ready = [p for p in pods if o.condition_status(p, "Ready") == "True" and not o.is_terminating(p)]

@@ -23,10 +23,6 @@ def selector_of(obj: Object) -> str:
     return str(selectors.from_set(selector) if plain else selectors.label_selector_from(selector))
 
 
-def is_finished(pod: Object) -> bool:
-    return o.status(pod).get("phase") in ("Succeeded", "Failed")
-
-
 def worst_pod(cluster: ClusterState, pods: list[Object]) -> Chain:
     def suspicion(pod: Object) -> tuple[bool, bool, bool, int]:
         restarts = sum(each.get("restartCount", 0) for each in o.status(pod).get("containerStatuses") or ())
@@ -196,7 +192,7 @@ def daemon_set(cluster: ClusterState, obj: Object) -> Chain:
 def _pods(cluster: ClusterState, obj: Object, wanted: int) -> Chain:
     """Return the cause if a workload has fewer than `wanted` working pods."""
     owned = cluster.children(obj, PODS, selector_of(obj))
-    pods = [pod for pod in owned if not is_finished(pod)]
+    pods = [pod for pod in owned if not o.is_finished(pod)]
     ready = sum(o.condition_status(p, "Ready") == "True" and not o.is_terminating(p) for p in pods)
     title, decider = f"{ready} of {wanted} pods ready", by.KINDS[obj["kind"]]
     if len(pods) < wanted and (words := refusals.last_refusal(cluster, obj)):

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apimachinery.selectors import from_label_selector
+from apimachinery.selectors import label_selector_from
 from kubeproxy.labelindex import LabelIndex
 
 KEYS, VALUES = st.sampled_from("abc"), st.sampled_from(["", "x", "y"])
@@ -21,6 +21,6 @@ SELECTORS = st.fixed_dictionaries({}, optional={"matchLabels": LABELS, "matchExp
 @given(st.lists(LABELS, max_size=8), SELECTORS)
 def test_the_index_selects_each_matching_object_once(objects, selector) -> None:
     expected = [
-        number for number, labels in enumerate(objects) if from_label_selector(selector).matches(labels)
+        number for number, labels in enumerate(objects) if label_selector_from(selector).matches(labels)
     ]
     assert sorted(LabelIndex(range(len(objects)), objects.__getitem__).select(selector)) == expected

@@ -25,7 +25,6 @@ from hardway.probes.snapshot import Snapshot
 from hardway.why import containers
 from hardway.why.chain import Ref, Step
 from hardway.why.live.outcome import PROGRAM, Outcome, step
-from hardway.why.workloads import is_finished
 from kubeproxy.family import of_address
 
 Log = Callable[[Pod], Sequence[str]]
@@ -151,7 +150,7 @@ def of_pod(seen: Observation, pod: Pod, log: Log, extend: survey.Extend, *, is_b
     """
     lines = [line[:MAX_LINE] for line in log(pod)]
     targets = _choose_targets(seen, pod, lines)
-    if is_finished(dict(pod)):
+    if o.is_finished(pod):
         found = ((each, *_after_exit(seen, pod, each, lines)) for each in targets[:MAX_TARGETS])
         return Outcome([_step(pod, target, cause, line) for target, cause, line in found if cause and line])
     return _test_targets(seen, pod, targets, lines, extend, is_broken=is_broken)
