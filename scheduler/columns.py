@@ -199,7 +199,7 @@ class Columns:
         self.unschedulable[row] = bool(spec.get("unschedulable"))
         self.features[row] = nodefeatures.of_node(node)
         self._set_allocatable(row, status.get("allocatable") or {})
-        self._set_images(row, status.get("images") or ())
+        self.images.set(row, status.get("images") or ())
         taints = self._intern_taints(spec.get("taints") or ())
         relabelled = self._set_labels(row, node["metadata"].get("labels") or {})
         if is_new or relabelled or taints != self.taint_set[row]:
@@ -236,7 +236,7 @@ class Columns:
         self.allocatable[:, row] = 0
         self.taint_set[row] = 0
         self._set_labels(row, {})
-        self._set_images(row, ())
+        self.images.set(row, ())
         del self.pods_on[row]
         heapq.heappush(self._free, row)
         self.shape += 1
@@ -261,9 +261,6 @@ class Columns:
             changed = changed or column.ids[row] != index
             column.ids[row] = index
         return changed
-
-    def _set_images(self, row: int, images: Iterable[ContainerImage]) -> None:
-        self.images.set(row, images)
 
     def _intern_taints(self, taints: Iterable[api.Taint]) -> int:
         key = tuple(Taint(taint["key"], taint.get("value", ""), taint["effect"]) for taint in taints)

@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from apimachinery import api, nodeaffinity, selectors, tolerations
+from apimachinery.objects import AnyObject
 from apimachinery.selectors import LabelSelector, label_selector_from
 
 Labels = Mapping[str, str]
@@ -44,10 +45,8 @@ def compile_exact_labels(labels: Labels | None) -> tuple[Requirement, ...]:
     return tuple(Requirement(key, "In", (labels[key],)) for key in sorted(labels))
 
 
-def _compile_expressions(
-    expressions: Iterable[api.NodeSelectorRequirement] | None,
-) -> tuple[Requirement, ...]:
-    """The entries of `matchExpressions` or `matchFields`."""
+def compile_expressions(expressions: Iterable[AnyObject] | None) -> tuple[Requirement, ...]:
+    """The entries of a list such as `matchExpressions`. Those of `allowedTopologies` have no operator."""
     requirements = []
     for expression in expressions or ():
         values = tuple(expression.get("values") or ())
@@ -76,8 +75,8 @@ def compile_preferences(terms: list[api.PreferredSchedulingTerm] | None) -> tupl
 
 
 def _compile_node_term(term: api.NodeSelectorTerm) -> NodeTerm:
-    on_labels = _compile_expressions(term.get("matchExpressions"))
-    on_fields = _compile_expressions(term.get("matchFields"))
+    on_labels = compile_expressions(term.get("matchExpressions"))
+    on_fields = compile_expressions(term.get("matchFields"))
     return NodeTerm(on_labels, on_fields)
 
 

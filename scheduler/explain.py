@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import logging
 from collections import OrderedDict
-from collections.abc import Sequence
 from dataclasses import dataclass
 
+from apimachinery.columns import table
 from apimachinery.objects import Object
 from componentbase.log import level_of
 from kubeclient.ratelimit import TokenBucket
@@ -175,17 +175,15 @@ def render(document: Object) -> str:
     failed = [each for each in document["nodes"] if not each["passed"]]
     if passed:
         plugins = sorted({plugin for each in passed for plugin in each["scores"]})
-        rows = [["NODE", "TOTAL", *plugins]]
-        rows += [
+        rows = [
             [_marked(each["name"], document), _number(each["total"])]
             + [_number(each["scores"].get(plugin, 0.0)) for plugin in plugins]
             for each in passed
         ]
-        lines += [*_table(rows), ""]
+        lines += [table(["NODE", "TOTAL", *plugins], rows, gap=2), ""]
     if failed:
-        rows = [["NODE", "REFUSED BY", "REASON"]]
-        rows += [[each["name"], each["plugin"], "; ".join(each["reasons"])] for each in failed]
-        lines += [*_table(rows), ""]
+        rows = [[each["name"], each["plugin"], "; ".join(each["reasons"])] for each in failed]
+        lines += [table(["NODE", "REFUSED BY", "REASON"], rows, gap=2), ""]
     return "\n".join(lines)
 
 
@@ -195,10 +193,3 @@ def _marked(name: str, document: Object) -> str:
 
 def _number(value: float) -> str:
     return f"{value:g}"
-
-
-def _table(rows: Sequence[Sequence[str]]) -> list[str]:
-    widths = [max(len(row[i]) for row in rows) for i in range(len(rows[0]))]
-    return [
-        "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows
-    ]

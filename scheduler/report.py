@@ -143,12 +143,10 @@ class Reporter:
             if o.uid(pod) == info.uid and not o.spec(pod).get("nodeName"):
                 await self._patch(info, status, o.meta(pod)["resourceVersion"])
 
-        try:
+        with errors.ignoring(errors.is_conflict):
             await self._patch(info, status, info.version)
-        except errors.StatusError as error:
-            if not errors.is_conflict(error):
-                raise
-            await retry_on_conflict(patch_latest_version)
+            return
+        await retry_on_conflict(patch_latest_version)
 
     async def _patch(self, info: PodInfo, status: Object, version: str = "") -> None:
         precondition = {"resourceVersion": version} if version else {}

@@ -23,7 +23,7 @@ from apimachinery.api import (
 )
 from apimachinery.persistentvolumes import BIND_COMPLETED, SELECTED_NODE, class_of, refers_to
 from apimachinery.selectors import label_selector_from
-from scheduler.constraints import NodeTerm, Requirement, compile_node_selector
+from scheduler.constraints import NodeTerm, compile_exact_labels, compile_expressions, compile_node_selector
 from scheduler.podinfo import PodInfo
 
 NO_PROVISIONER = "kubernetes.io/no-provisioner"
@@ -61,12 +61,8 @@ def compile_capacity(capacity: CSIStorageCapacity) -> Capacity:
     topology, largest = capacity.get("nodeTopology"), capacity.get("maximumVolumeSize")
     term = None
     if topology is not None:
-        labels = tuple(Requirement(k, "In", (v,)) for k, v in (topology.get("matchLabels") or {}).items())
-        rules = tuple(
-            Requirement(each["key"], each["operator"], tuple(each.get("values") or ()))
-            for each in topology.get("matchExpressions") or ()
-        )
-        term = NodeTerm((*labels, *rules), ())
+        labels = compile_exact_labels(topology.get("matchLabels"))
+        term = NodeTerm(labels + compile_expressions(topology.get("matchExpressions")), ())
     size = pv.size(largest if largest is not None else capacity.get("capacity") or 0).value()
     return Capacity(capacity["storageClassName"], size, term)
 

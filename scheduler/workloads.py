@@ -9,8 +9,6 @@ from apimachinery.objects import AnyObject
 from apimachinery.selectors import LabelSelector, from_set, label_selector_from
 from scheduler.podinfo import PodInfo
 
-KINDS = ("ReplicaSet", "StatefulSet", "ReplicationController")
-
 
 class Workloads:
     """Selectors of services and of pod owners (ReplicaSet, StatefulSet, ReplicationController)."""

@@ -20,7 +20,7 @@ from apimachinery.persistentvolumes import SELECTED_NODE, class_of, refers_to
 from kubeclient.resources import GVR, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
 from kubeclient.rest import ConnectionFailed
 from scheduler.columns import Columns, Rows
-from scheduler.constraints import NodeTerm, Requirement
+from scheduler.constraints import NodeTerm, compile_expressions
 from scheduler.framework import ClusterEvent, FilterResult, Handle, PluginError, Refusal
 from scheduler.labelcolumn import Mask
 from scheduler.plugins import matching
@@ -37,17 +37,7 @@ def _topology(storage_class: StorageClass) -> tuple[NodeTerm, ...] | None:
     """A class's allowedTopologies; None when it can provision everywhere."""
     terms = storage_class.get("allowedTopologies") or ()
     return (
-        tuple(
-            NodeTerm(
-                tuple(
-                    Requirement(each["key"], "In", tuple(each["values"]))
-                    for each in term.get("matchLabelExpressions") or ()
-                ),
-                (),
-            )
-            for term in terms
-        )
-        or None
+        tuple(NodeTerm(compile_expressions(term.get("matchLabelExpressions")), ()) for term in terms) or None
     )
 
 
