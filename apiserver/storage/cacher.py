@@ -56,6 +56,7 @@ from apiserver.storage.revisions import RevisionQueries
 from apiserver.storage.watchcache import Entry, ResourceCache
 from componentbase import metrics
 from componentbase.pacing import paced
+from componentbase.tasks import wait_at_most
 
 logger = logging.getLogger("apiserver.cacher")
 
@@ -224,9 +225,7 @@ class Cacher:
     async def _back_off(self) -> None:
         """Pause before the next attempt. A read that has reached etcd waits for us, and cuts that short."""
         await asyncio.sleep(FIRST_RETRY_SECONDS)
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(self._retry_delay - FIRST_RETRY_SECONDS):
-                await self._etcd_responded.wait()
+        await wait_at_most(self._retry_delay - FIRST_RETRY_SECONDS, self._etcd_responded)
         self._etcd_responded.clear()
         self._retry_delay = min(self._retry_delay * 2, LONGEST_RETRY_SECONDS)
 

@@ -15,6 +15,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 from componentbase import filelock
+from componentbase.tasks import wait_at_most
 from deploy.gateway import garbage
 
 log = logging.getLogger(__name__)
@@ -69,9 +70,7 @@ class Collector:
                 return
         except ValueError as error:
             log.warning("cannot free deleted images in the local registry: %s", error)
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(PERIOD):
-                await self.pushes.finished.wait()
+        await wait_at_most(PERIOD, self.pushes.finished)
 
     async def collect_soon(self) -> bool:
         """Call `maybe_collect` until it succeeds. Returns False after PATIENCE seconds."""

@@ -19,7 +19,7 @@ from pathlib import Path
 from apimachinery import atomicfile
 from componentbase import udp
 from componentbase.backoff import Backoff
-from componentbase.tasks import Background
+from componentbase.tasks import Background, wait_at_most
 from deploy.gateway import datagrams, ports, relay
 from deploy.gateway.services import PRIVILEGED, SHIFT, Front, PortForward, Row, Target, url
 from deploy.gateway.sockets import ClusterNetwork
@@ -83,9 +83,7 @@ class PortForwarder:
                     self.changed.clear()
                     await self._follow(background)
                     is_incomplete = any((front, front.port) not in self._open for front in self._wanted)
-                    with contextlib.suppress(TimeoutError):
-                        async with asyncio.timeout(RETRY if is_incomplete else None):
-                            await self.changed.wait()
+                    await wait_at_most(RETRY if is_incomplete else None, self.changed)
             finally:
                 for close in self._open.values():
                     close()

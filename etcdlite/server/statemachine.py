@@ -26,7 +26,7 @@ from typing import Final
 
 from google.protobuf.message import DecodeError
 
-from componentbase.tasks import finish, threads
+from componentbase.tasks import finish, threads, wait_at_most
 from etcdlite import steps
 from etcdlite.auth import apply as auth_apply
 from etcdlite.auth import guard
@@ -420,9 +420,7 @@ class EtcdStateMachine:
         while True:
             await self._dirty.wait()
             for event, seconds in ((self._urgent, RESTING_FLUSH_INTERVAL), (self._full, FLUSH_INTERVAL)):
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(seconds):
-                        await event.wait()
+                await wait_at_most(seconds, event)
             try:
                 await self.flush()
             except DatabaseFull as error:  # applied entries stay in memory and in the log
@@ -489,9 +487,7 @@ class EtcdStateMachine:
         """Rewrite the file without free pages. Meanwhile entries are applied, but not flushed."""
         async with self._defragmenting:
             # As in etcd, a running backup finishes first. One that takes longer than this is aborted.
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(SAVE_PATIENCE):
-                    await self._no_savers.wait()
+            await wait_at_most(SAVE_PATIENCE, self._no_savers)
             await self.flush()
             await self._rewrite_database()
 

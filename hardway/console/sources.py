@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -15,6 +14,7 @@ import orjson
 
 from componentbase import tasks
 from componentbase.backoff import Backoff
+from componentbase.tasks import wait_at_most
 from deploy.access.etcdmember import Member
 from hardway.console import view
 from hardway.console.subject import Follower, Subject
@@ -58,9 +58,7 @@ class Picture:
         """Wait until the state is newer than `version`, or for at most `timeout` seconds."""
         if self.version > version:
             return
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(timeout):
-                await self._changed.wait()
+        await wait_at_most(timeout, self._changed)
 
 
 class Sources:
