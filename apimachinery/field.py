@@ -5,7 +5,7 @@ Paths are plain strings that the caller builds: `spec.containers[0].name`, `meta
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 import orjson
@@ -84,6 +84,11 @@ def duplicate_indexes(items: Iterable[Any]) -> set[int]:
             indexes.add(index)
         seen.add(text)
     return indexes
+
+
+def duplicates(path: str, items: Sequence[Any]) -> list[Cause]:
+    """A cause for each item of a list that equals an earlier one."""
+    return [duplicate(f"{path}[{at}]", items[at]) for at in sorted(duplicate_indexes(items))]
 
 
 def not_found(path: str, value: Any, detail: str = "") -> Cause:

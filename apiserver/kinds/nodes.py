@@ -149,9 +149,7 @@ def _validate_status(new: Object, _old: Object) -> Iterator[Cause]:
     yield from _annotations(new)
     yield from _resources(new)
     yield from _declared_features(new)
-    addresses = status_of(new).get("addresses") or []
-    for at in sorted(field.duplicate_indexes(addresses)):
-        yield field.duplicate(f"status.addresses[{at}]", addresses[at])
+    yield from field.duplicates("status.addresses", status_of(new).get("addresses") or [])
 
 
 def _warnings(node: Object, _old: Object | None) -> Iterator[str]:

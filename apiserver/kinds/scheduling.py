@@ -79,10 +79,7 @@ def _validate_runtime(runtime: Object) -> Iterator[Cause]:
     tolerations, path = scheduling.get("tolerations") or [], "scheduling.tolerations"
     for cause in validate_tolerations(tolerations, path):
         yield replace(cause, gate="")  # no gate allows `Lt` and `Gt` here
-    duplicates = field.duplicate_indexes(tolerations)
-    for at, toleration in enumerate(tolerations):
-        if at in duplicates:
-            yield field.duplicate(f"{path}[{at}]", toleration)
+    yield from field.duplicates(path, tolerations)
 
 
 def _runtime_warnings(runtime: Object, _old: Object | None) -> Iterator[str]:

@@ -67,10 +67,7 @@ def _topologies(terms: Sequence[Mapping[str, Any]]) -> Iterator[Cause]:
             key, values = expression.get("key") or "", expression.get("values") or []
             if not values:
                 yield field.required(f"{here}.values")
-            duplicates = field.duplicate_indexes(values)
-            for place, value in enumerate(values):
-                if place in duplicates:
-                    yield field.duplicate(f"{here}.values[{place}]", value)
+            yield from field.duplicates(f"{here}.values", values)
             yield from common.qualified(f"{here}.key", key)
             if key in found:
                 yield field.duplicate(f"{here}.key", key)

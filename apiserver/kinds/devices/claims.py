@@ -68,7 +68,7 @@ def _devices(spec: Mapping[str, Any], path: str) -> Iterator[Cause]:
     devices = spec.get("devices") or {}
     requests = devices.get("requests") or []
     yield from parts.at_most(f"{path}.requests", requests, parts.MAX_REQUESTS)
-    yield from parts.distinct(f"{path}.requests", [request.get("name") for request in requests])
+    yield from field.duplicates(f"{path}.requests", [request.get("name") for request in requests])
     names = parts.request_names(spec)
     for at, request in enumerate(requests):
         where = f"{path}.requests[{at}]"
@@ -104,7 +104,7 @@ def _request(request: Mapping[str, Any], path: str) -> Iterator[Cause]:
     elif exactly is not None:
         yield from _exactly(exactly, f"{path}.exactly")
     yield from parts.at_most(f"{path}.firstAvailable", first, MAX_SUBREQUESTS)
-    yield from parts.distinct(f"{path}.firstAvailable", [sub.get("name") for sub in first])
+    yield from field.duplicates(f"{path}.firstAvailable", [sub.get("name") for sub in first])
     for at, sub in enumerate(first):
         yield from common.label(f"{path}.firstAvailable[{at}].name", sub.get("name") or "")
         yield from _exactly(sub, f"{path}.firstAvailable[{at}]")

@@ -43,7 +43,7 @@ def validate(new: Object, old: Object) -> Iterator[Cause]:
     status, before = status_of(new), status_of(old)
     reserved = status.get("reservedFor") or []
     yield from parts.at_most("status.reservedFor", reserved, MAX_CONSUMERS)
-    yield from parts.distinct("status.reservedFor", [consumer.get("uid") for consumer in reserved])
+    yield from field.duplicates("status.reservedFor", [consumer.get("uid") for consumer in reserved])
     for at, consumer in enumerate(reserved):
         for name in ("resource", "name", "uid"):
             if not consumer.get(name):
@@ -94,7 +94,7 @@ def _device_reference(entry: Mapping[str, Any], path: str) -> Iterator[Cause]:
 
 
 def _reports(reports: Sequence[Mapping[str, Any]], allocated: set[str]) -> Iterator[Cause]:
-    yield from parts.distinct("status.devices", [_device_id(report) for report in reports])
+    yield from field.duplicates("status.devices", [_device_id(report) for report in reports])
     for at, report in enumerate(reports):
         here = f"status.devices[{at}]"
         yield from _device_reference(report, here)
@@ -114,7 +114,7 @@ def _network_data(data: Mapping[str, Any], path: str) -> Iterator[Cause]:
             yield field.too_long(f"{path}.{name}", limit)
     addresses = data.get("ips") or []
     yield from parts.at_most(f"{path}.ips", addresses, MAX_ADDRESSES)
-    yield from parts.distinct(f"{path}.ips", addresses)
+    yield from field.duplicates(f"{path}.ips", addresses)
     for at, text in enumerate(addresses):
         parsed = ipchecks.parse_cidr(text)
         if parsed is None:

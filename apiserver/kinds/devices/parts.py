@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Hashable, Iterator, Mapping, Sequence, Sized
+from collections.abc import Iterator, Mapping, Sized
 from typing import Any
 
 import orjson
@@ -30,14 +30,6 @@ UNKNOWN_REQUEST = (
 def at_most(path: str, items: Sized, limit: int) -> Iterator[Cause]:
     if len(items) > limit:
         yield field.too_many(path, len(items), limit)
-
-
-def distinct(path: str, keys: Sequence[Hashable]) -> Iterator[Cause]:
-    seen = set()
-    for at, key in enumerate(keys):
-        if key in seen:
-            yield field.duplicate(f"{path}[{at}]", key)
-        seen.add(key)
 
 
 def attribute_name(name: str, path: str, *, whole: bool = True) -> Iterator[Cause]:
@@ -83,7 +75,7 @@ def binding_conditions(device: Mapping[str, Any], path: str) -> Iterator[Cause]:
         if device.get(other) and not conditions:
             yield field.invalid(f"{path}.{name}", None, f"{name} are required to use {other}")
         yield from at_most(f"{path}.{name}", conditions, MAX_BINDING_CONDITIONS)
-        yield from distinct(f"{path}.{name}", conditions)
+        yield from field.duplicates(f"{path}.{name}", conditions)
         for at, condition in enumerate(conditions):
             yield from common.qualified(f"{path}.{name}[{at}]", condition)
     awaited = set(device.get("bindingConditions") or ())
@@ -105,7 +97,7 @@ def request_names(spec: Mapping[str, Any]) -> set[str]:
 
 def known_requests(given: Mapping[str, Any], names: set[Any], path: str) -> Iterator[Cause]:
     yield from at_most(path, given.get("requests") or [], MAX_REQUESTS)
-    yield from distinct(path, given.get("requests") or [])
+    yield from field.duplicates(path, given.get("requests") or [])
     for at, name in enumerate(given.get("requests") or ()):
         if name not in names:
             yield field.invalid(f"{path}[{at}]", name, UNKNOWN_REQUEST)

@@ -20,7 +20,7 @@ MAX_COUNTER_SETS, MAX_CONSUMED_SETS, MAX_COUNTERS, MAX_VALID_VALUES = 8, 2, 32, 
 
 def validate_counter_sets(counter_sets: Sequence[CounterSet], path: str) -> Iterator[Cause]:
     yield from parts.at_most(path, counter_sets, MAX_COUNTER_SETS)
-    yield from parts.distinct(path, [each.get("name") for each in counter_sets])
+    yield from field.duplicates(path, [each.get("name") for each in counter_sets])
     for at, each in enumerate(counter_sets):
         yield from common.required(f"{path}[{at}].name", each.get("name"), common.label)
         yield from _counters(each.get("counters", {}), f"{path}[{at}].counters")
@@ -29,7 +29,7 @@ def validate_counter_sets(counter_sets: Sequence[CounterSet], path: str) -> Iter
 def validate_device(device: Device, path: str) -> Iterator[Cause]:
     consumed, here = device.get("consumesCounters", []), f"{path}.consumesCounters"
     yield from parts.at_most(here, consumed, MAX_CONSUMED_SETS)
-    yield from parts.distinct(here, [each.get("counterSet") for each in consumed])
+    yield from field.duplicates(here, [each.get("counterSet") for each in consumed])
     for at, each in enumerate(consumed):
         yield from common.required(f"{here}[{at}].counterSet", each.get("counterSet"), common.label)
         yield from _counters(each.get("counters", {}), f"{here}[{at}].counters")
@@ -71,7 +71,7 @@ def _valid_values(
     values: Sequence[Quantity], default: Quantity, total: Quantity, path: str
 ) -> Iterator[Cause]:
     yield from parts.at_most(path, values, MAX_VALID_VALUES)
-    yield from parts.distinct(path, [str(value.amount) for value in values])
+    yield from field.duplicates(path, [str(value.amount) for value in values])
     for at, value in enumerate(values):
         if at > 0 and value < values[at - 1]:
             yield field.invalid(f"{path}[{at}]", str(value), "values must be sorted in ascending order")

@@ -84,7 +84,7 @@ def _devices(spec: Mapping[str, Any]) -> Iterator[Cause]:
     is_large = any(device.get("taints") or device.get("consumesCounters") for device in devices)
     limit = MAX_DEVICES_WITH_TAINTS_OR_COUNTERS if is_large else MAX_DEVICES
     yield from parts.at_most("spec.devices", devices, limit)
-    yield from parts.distinct("spec.devices", [device.get("name") for device in devices])
+    yield from field.duplicates("spec.devices", [device.get("name") for device in devices])
     for at, device in enumerate(devices):
         here = f"spec.devices[{at}]"
         yield from _device(device, here)
