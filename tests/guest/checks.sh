@@ -135,6 +135,7 @@ root_tests() {
     files=$(grep -rlE --include='test_*.py' '(needs|require)\(.*"root"|tests\.kubelet\.mounts' tests \
         --exclude-dir={bare,e2e,machines,real,released})
     check "the kernel has IPVS" sudo modprobe ip_vs
+    check "git is installed" sudo apt-get install --yes --quiet --no-install-recommends git
     # Some tests start pytest again, so the environment itself must find it.
     echo /opt/pytest > "$(echo .venv/lib/python3*/site-packages)/pytest.pth"
     # The tests take long, so their progress is shown. With CI, a denied privilege is a failure.

@@ -17,4 +17,4 @@ HOME=/root SUDO_USER=user SUDO_UID=$(id -u user) make .venv/.system-packages
 
 # For `checks.sh`. pytest has a folder of its own, so that the environment stays that of a user.
 .venv/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --target /opt/pytest -r requirements-test.lock
-$apt --download-only docker.io docker-cli e2fsprogs nfs-kernel-server open-iscsi tgt runsc
+$apt --download-only docker.io docker-cli e2fsprogs git nfs-kernel-server open-iscsi tgt runsc
