@@ -58,7 +58,7 @@ ipvs() {
 
 nfs_server() {
     on controller-0 "
-        mkdir -p /run/export /var/lib/nfs/v4recovery && touch /var/lib/nfs/etab /var/lib/nfs/rmtab
+        mkdir -p /run/export /var/lib/nfs/v4recovery && touch /etc/exports /var/lib/nfs/etab /var/lib/nfs/rmtab
         mount -t tmpfs none /run/export && mount -t nfsd none /proc/fs/nfsd
         exportfs -o rw,fsid=0,no_root_squash,no_subtree_check 10.240.0.0/24:/run/export
         rpc.mountd --no-nfs-version 3 < /dev/null > /dev/null 2>&1
