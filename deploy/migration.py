@@ -12,6 +12,9 @@
 A file is converted in memory when it is read. So a command that only reads needs no lock and no permission to
 write, and `down` and `clean` work on a full disk and while old hosts are running. Only `stopped_host` moves
 files. Each file has its own format number, and its reader refuses a later one.
+
+The first check of `make up` imports this module before any library is installed, so the functions import
+`pki` and libraries themselves.
 """
 
 from __future__ import annotations
@@ -28,7 +31,6 @@ from apimachinery import strictpath, yamldoc
 from apimachinery.objects import Object
 from componentbase import wellknown
 from deploy import TOPOLOGY_HEADER
-from pki import exported, kubeconfig, layout
 
 KEY_NAMES = (
     *("ca", "etcd-ca", "front-proxy-ca", "service-account", "etcd-client", "front-proxy-client"),
@@ -119,6 +121,8 @@ def recovered_topology(pki: Path, name: str, hosts: Sequence[str], running_at: s
 
     `running_at` is the API address if the cluster is up. Raises LookupError, OSError or PKIError.
     """
+    from pki import kubeconfig, layout
+
     admin = kubeconfig.load(pki / layout.INSIDE_KUBECONFIG)
     entries, others = [], []
     for host in hosts:
@@ -129,14 +133,16 @@ def recovered_topology(pki: Path, name: str, hosts: Sequence[str], running_at: s
             others.append(host)
     # The balancer has no certificate, but the daemons' kubeconfigs contain its address.
     entries.append({"name": others[0], "role": "balancer", "address": urlsplit(admin.server).hostname or ""})
-    document = {"name": name, "outside": running_at or _exported_address(pki, name, admin), "hosts": entries}
+    document = {"name": name, "outside": running_at or _exported_address(pki, name), "hosts": entries}
     if any(file.with_name("kubelet.pem").exists() for file in pki.glob("*/etcd-peer.pem")):
         document["controlPlane"] = "pods"
     return document
 
 
-def _exported_address(pki: Path, name: str, admin: kubeconfig.Kubeconfig) -> str:
-    ours, _ = exported.cluster_and_user(admin)
+def _exported_address(pki: Path, name: str) -> str:
+    from pki import exported, kubeconfig, layout
+
+    ours, _ = exported.cluster_and_user(kubeconfig.load(pki / layout.INSIDE_KUBECONFIG))
     found = exported.entries(exported.read(pki / layout.EXPORTED_KUBECONFIG), "cluster")[name]
     if found[exported.AUTHORITY] != ours[exported.AUTHORITY]:
         raise LookupError("the kubeconfig entry belongs to another cluster")
@@ -145,7 +151,6 @@ def _exported_address(pki: Path, name: str, admin: kubeconfig.Kubeconfig) -> str
 
 def _certified_address(file: Path) -> str:
     """Return the first IP address in a certificate. Raises LookupError, OSError or PKIError."""
-    # Imported here because it is slow to load, and most commands do not need it.
     from cryptography import x509
 
     from pki.ca import load_certificate
