@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import Any
 from unittest.mock import Mock
 
@@ -193,6 +194,7 @@ def test_a_request_that_the_proxy_has_stopped_has_not_arrived(
     status: int, access: object, was_tested: bool
 ) -> None:
     route = Mock(**{"backend.filters.access": access})
+    route.has_refused = partial(requests.Route.has_refused, route)
     http._add_result(trace := Trace(arrived=True), requests.Result(route, Mock(status=status), None))
     assert trace.verdict == ("arrives" if was_tested else "should arrive, but was not tested")
 
