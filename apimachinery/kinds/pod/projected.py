@@ -75,7 +75,7 @@ def _bundle(bundle: Spec, path: str, _: str) -> Iterator[Cause]:
     elif signer is not None:
         if not signer:
             yield field.required(f"{path}.signerName", "must be a valid signer name")
-        yield from _signer(signer, f"{path}.signerName")
+        yield from checks.signer_name(f"{path}.signerName", signer)
         if (selector := bundle.get("labelSelector")) is not None:
             yield from selectors.validate_label_selector(selector, f"{path}.labelSelector")
     else:
@@ -91,26 +91,9 @@ def _bundle_name(name: str, path: str) -> Iterator[Cause]:
         yield field.invalid(path, name, f"not a valid clustertrustbundlename: {problem}")
 
 
-def _signer(name: str, path: str) -> Iterator[Cause]:
-    """The name of a signer, `example.com/signer`."""
-    domain, slash, rest = name.partition("/")
-    if not name:
-        yield field.required(path)
-    elif not slash or "/" in rest:
-        detail = 'must be a fully qualified domain and path of the form "example.com/signer-name"'
-        yield field.invalid(path, name, detail)
-    else:
-        yield from checks.each(path, domain, meta.dns1123_subdomain)
-        if not domain.count("."):
-            yield field.invalid(
-                path, domain, "should be a domain with at least two segments separated by dots"
-            )
-        yield from checks.each(path, rest, meta.dns1123_subdomain)
-
-
 def _certificate(source: Spec, path: str, _: str) -> Iterator[Cause]:
     signer, key_type = source.get("signerName", ""), source.get("keyType", "")
-    yield from _signer(signer, f"{path}.signerName")
+    yield from checks.signer_name(f"{path}.signerName", signer)
     if key_type not in _KEY_TYPES:
         yield field.not_supported(f"{path}.keyType", key_type, _KEY_TYPES)
     if (seconds := source.get("maxExpirationSeconds")) is not None:

@@ -152,6 +152,7 @@ def certificate(signer: str = "a.b/c", **members: Any) -> Object:
         (bundle(signerName=""), "signerName Required"),
         (bundle(signerName="a/c"), "signerName Invalid"),
         (bundle(signerName="a.b/c/d"), "signerName Invalid"),
+        (bundle(signerName="a" * 64 + ".b/c"), "signerName Invalid"),
         (certificate(keyType="RSA2048"), "keyType NotSupported"),
         (certificate(keyPath=""), "Required"),
         (certificate(maxExpirationSeconds=3599), "maxExpirationSeconds Invalid"),
