@@ -53,6 +53,8 @@ async def serving(sock: socket.socket, connected: Connected) -> AsyncIterator[No
         try:
             if len(running) <= MAX_CONNECTIONS:
                 await connected(reader, writer)
+            else:
+                log.warning("refused: %s already has %d connections", sock.getsockname(), MAX_CONNECTIONS)
         except (OSError, EOFError, asyncio.LimitOverrunError) as error:
             log.debug("connection closed: %r", error)
         finally:

@@ -321,3 +321,24 @@ def test_ten_times_the_limit_of_connections_in_turn(monkeypatch: pytest.MonkeyPa
                 writer.close()
 
     asyncio.run(test())
+
+
+def test_a_connection_beyond_the_limit_is_closed_and_logged(monkeypatch, caplog) -> None:
+    monkeypatch.setattr(relay, "MAX_CONNECTIONS", 1)
+
+    async def greet(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        writer.write(b"hello")
+        await reader.read()
+
+    async def test() -> None:
+        sock = socket.create_server(("127.0.0.1", 0))
+        async with relay.serving(sock, greet), asyncio.timeout(20):
+            first = await asyncio.open_connection(*sock.getsockname())
+            assert await first[0].readexactly(5) == b"hello"
+            second = await asyncio.open_connection(*sock.getsockname())
+            assert await second[0].read() == b""
+            for _, writer in (first, second):
+                writer.close()
+
+    asyncio.run(test())
+    assert "already has 1" in caplog.text
