@@ -98,10 +98,12 @@ class Turn:
             subprocess.Popen(argv, cwd=cwd or self.tree, env=given, stdout=file, stderr=file) as process,
             os.fdopen(linux.open_process(process.pid), "rb") as exited,
         ):
-            while not select.select([exited], [], [], MEMORY_POLL)[0]:
-                self._memory = max(self._memory, _peak_memory(process.pid))
-                if time.monotonic() > deadline:
-                    process.kill()
+            try:
+                while not select.select([exited], [], [], MEMORY_POLL)[0] and time.monotonic() < deadline:
+                    self._memory = max(self._memory, _peak_memory(process.pid))
+            finally:  # after an interruption too, or the program's lock would prevent `clean`
+                process.kill()
+                process.wait()
         if process.returncode:
             said = output.read_text(errors="replace")[-3000:]
             raise SystemExit(f"{' '.join(map(str, argv))} exited with {process.returncode}:\n{said}")
