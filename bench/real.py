@@ -3,7 +3,8 @@
 Each side has three etcd members and one apiserver with mutual TLS and the same flags, 5,000 pods and 1,000
 custom objects. A measure goes from one side to the other `BENCH_CYCLES` times (5). The table has medians, and
 the ratios of neighbouring turns. Above 1, Hardway is better. With words, only rows that contain one of them
-are measured. Both sides do the same work (`bench/harness/equalwork.py`).
+are measured. Both sides do the same work (`bench/harness/equalwork.py`). With `--beside REVISION`, that
+revision of Hardway takes the place of the real daemons.
 
 `make programs` fetches etcd, kube-apiserver and Go. Rows that begin with "Go" are client-go with protobuf
 and HTTP/2 (`bench/goclient`). The others are JSON over HTTP/1.1, or gRPC.
@@ -11,12 +12,14 @@ and HTTP/2 (`bench/goclient`). The others are JSON over HTTP/1.1, or gRPC.
 
 from __future__ import annotations
 
+import argparse
 import contextlib
 import shutil
 import statistics
 import subprocess
 import sys
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
@@ -26,16 +29,18 @@ import uvloop
 from bench import goclient
 from bench.api import apiturns
 from bench.api.rates import MIB, caller
+from bench.cluster.running import python_of
 from bench.etcd import turns
-from bench.etcd.members import three_members
+from bench.etcd.members import Cluster, three_members
 from bench.harness import equalwork, plane
+from deploy import ROOT
 from kubeclient.rest import ConnectionFailed, StatusError
 
 T = TypeVar("T")
 
 PODS = 5_000
 RATE, TIME, SIZE = "/s", "ms", "MiB"
-SIDES = ("the real side", "our side")
+SIDES = ("the other side", "this checkout")
 PROGRAMS = {"etcd": "--version", "kube-apiserver": "--version", "go": "version"}
 
 # The unit, the measure of the Go client, and its argument.
@@ -80,7 +85,7 @@ ETCD = {
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """The results of neighbouring turns: the real side's, and ours."""
+    """The results of neighbouring turns: the other side's, and ours."""
 
     name: str
     unit: str
@@ -88,7 +93,7 @@ class Row:
 
     def text(self) -> str:
         """A row of a table in Markdown."""
-        ratios = [ours / real if self.unit == RATE else real / ours for real, ours in self.pairs]
+        ratios = [ours / other if self.unit == RATE else other / ours for other, ours in self.pairs]
         medians = (statistics.median(side) for side in zip(*self.pairs, strict=True))
         cells = [f"{value:,.{1 if value < 20 else 0}f} {self.unit}" for value in medians]
         spread = f" ({min(ratios):.2f} to {max(ratios):.2f})" if len(ratios) > 1 else ""
@@ -150,24 +155,43 @@ def _memory(when: str, planes: Sequence[plane.Plane]) -> None:
     print(Row(f"memory of the apiserver, {when}", SIZE, [sizes]).text(), flush=True)
 
 
-def _api_rows(go_names: Sequence[str], json_names: Sequence[str]) -> None:
+def _plane(tree: Path | None) -> AbstractContextManager[plane.Plane]:
+    """The control plane of a source tree, or the real one."""
+    if tree is None:
+        return plane.running(apiserver=plane.NO_ENDPOINTS, real=("etcdlite", "apiserver"))
+    flags = equalwork.ETCDLITE_FLAGS
+    return plane.running(tree=tree, python=python_of(tree), apiserver=plane.NO_ENDPOINTS, etcd=flags)
+
+
+def _members(tree: Path | None) -> AbstractContextManager[Cluster]:
+    """The etcd members of a source tree, or real ones."""
+    if tree is None:
+        return three_members("etcd")
+    return three_members("etcdlite", tree, python_of(tree), equalwork.ETCDLITE_FLAGS)
+
+
+def _api_rows(tree: Path | None, go_names: Sequence[str], json_names: Sequence[str]) -> None:
     program = goclient.build()
-    with (
-        plane.running(apiserver=plane.NO_ENDPOINTS, real=("etcdlite", "apiserver")) as real,
-        plane.running(apiserver=plane.NO_ENDPOINTS, etcd=equalwork.ETCDLITE_FLAGS) as ours,
-    ):
-        _memory("idle", (real, ours))
-        for side in (real, ours):
+    with _plane(tree) as other, _plane(ROOT) as ours:
+        _memory("idle", (other, ours))
+        for side in (other, ours):
             uvloop.run(goclient.run(program, side, "prepare", PODS))
         if json_names:
-            uvloop.run(_json_rows((real, ours), json_names))
+            uvloop.run(_json_rows((other, ours), json_names))
         # Large CRDs come last, since an apiserver goes on working on their OpenAPI afterwards.
-        uvloop.run(_go_rows(program, (real, ours), go_names))
-        _memory("at the end", (real, ours))
+        uvloop.run(_go_rows(program, (other, ours), go_names))
+        _memory("at the end", (other, ours))
 
 
-def main(words: Sequence[str]) -> int:
+def main(arguments: Sequence[str]) -> int:
     """Print the table. Returns the exit status."""
+    parser = argparse.ArgumentParser(prog="python -m bench real")
+    parser.add_argument("words", nargs="*", metavar="WORD", help="measure only the rows that contain one")
+    parser.add_argument(
+        "--beside", metavar="REVISION", help="or an installed checkout; replaces the real side"
+    )
+    options = parser.parse_args(arguments)
+    words, revision = options.words, options.beside
     chosen = [
         [name for name in table if not words or any(word in name for word in words)]
         for table in (GO, JSON, ETCD)
@@ -180,10 +204,11 @@ def main(words: Sequence[str]) -> int:
         return 1
     for command in PROGRAMS.items():
         print(subprocess.check_output(command, text=True).splitlines()[0])
-    print("\n| measure | real | Hardway | ratio (range) |\n| --- | ---: | ---: | ---: |", flush=True)
-    if chosen[0] or chosen[1]:
-        _api_rows(chosen[0], chosen[1])
-    if chosen[2]:
-        with three_members("etcd") as real, three_members("etcdlite", flags=equalwork.ETCDLITE_FLAGS) as ours:
-            uvloop.run(_etcd_rows([turns.Side(real), turns.Side(ours)], chosen[2]))
+    print(f"\n| measure | {revision or 'real'} | Hardway | ratio (range) |\n| --- | ---: | ---: | ---: |")
+    with turns.source(revision) if revision else contextlib.nullcontext() as tree:
+        if chosen[0] or chosen[1]:
+            _api_rows(tree, chosen[0], chosen[1])
+        if chosen[2]:
+            with _members(tree) as other, _members(ROOT) as ours:
+                uvloop.run(_etcd_rows([turns.Side(other), turns.Side(ours)], chosen[2]))
     return 0
