@@ -21,6 +21,7 @@ PYPROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 BASE_FILE = "requirements.lock"
 FILES_OF_EXTRAS = {"dev": "requirements-test.lock", "docs": "requirements-docs.lock"}
 DATA_ONLY = "kubernetes-validate"  # the build reads its schemas and runs none of its code
+INSTALLER = "pip>=26"  # environment.py says why
 ENTRY = re.compile(r"^([\w.-]+)==.*\n(?: +--hash.*\n)*", re.MULTILINE)
 
 Pins = dict[str, str]
@@ -52,7 +53,7 @@ def _resolve_code(requirements: Sequence[str], preferred: Pins) -> Pins:
 
 def renewed(kept: Pins) -> dict[str, Pins]:
     """The new content of each file."""
-    base = [*PYPROJECT["project"]["dependencies"], *PYPROJECT["build-system"]["requires"]]
+    base = [*PYPROJECT["project"]["dependencies"], *PYPROJECT["build-system"]["requires"], INSTALLER]
     extras = PYPROJECT["project"]["optional-dependencies"]
     together = _resolve_code([*base, *(each for extra in FILES_OF_EXTRAS for each in extras[extra])], kept)
     data = resolve([each for each in base if each.startswith(DATA_ONLY)], kept, "--no-deps")
