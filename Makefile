@@ -278,8 +278,7 @@ libraries: pip
 
 # This takes seconds, in which the steps that need no library can run.
 pip:
-	@test -x $(BIN)/pip || $(STEP) "pip" $(BIN)/python -I -m ensurepip --default-pip
-	@$(STEP) "the locked version of pip" $(BIN)/python environment.py pip requirements.lock
+	@$(STEP) "pip" $(BIN)/python environment.py pip requirements.lock
 
 # The tests import only a small share of these libraries, so Python compiles them on demand.
 test-libraries: pip
