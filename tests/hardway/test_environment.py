@@ -91,6 +91,29 @@ def test_only_the_documents_of_the_verified_schemas_are_installed(
     assert found == (wanted if is_genuine else {})
 
 
+@pytest.mark.medium
+@pytest.mark.parametrize("is_genuine", [True, False])
+def test_an_environment_without_pip_gets_the_verified_one(tmp_path: Path, is_genuine: bool) -> None:
+    files = {
+        "pip/__init__.py": "",
+        "pip-99.dist-info/METADATA": "Metadata-Version: 2.1\nName: pip\nVersion: 99\n",
+        "pip-99.dist-info/WHEEL": "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n",
+        "pip-99.dist-info/RECORD": "",
+    }
+    with zipfile.ZipFile(file := tmp_path / "pip-99-py3-none-any.whl", "w") as wheel:
+        for name, text in files.items():
+            wheel.writestr(name, text)
+    digest = hashlib.sha256(file.read_bytes() if is_genuine else b"").hexdigest()
+    (lock := tmp_path / "lock").write_text(f"pip==99 \\\n    --hash=sha256:{digest}\n")
+    venv.create(folder := tmp_path / "my environment", symlinks=True)
+    variables = {"PIP_NO_INDEX": "1", "PIP_FIND_LINKS": tmp_path.as_uri()}
+    command = [folder / "bin/python", SCRIPT, "pip", lock]
+    assert (subprocess.run(command, env=variables, check=False).returncode == 0) is is_genuine
+    assert [each.name for each in folder.glob("lib/*/*/pip-*")] == ["pip-99.dist-info"] * is_genuine
+    file.unlink()  # a second run needs no download
+    assert (subprocess.run(command, env=variables, check=False).returncode == 0) is is_genuine
+
+
 def test_a_checkout_in_another_alphabet_is_found_in_the_c_locale(tmp_path: Path) -> None:
     venv.create(tmp_path, symlinks=True)
     checkout, python = tmp_path / "My Projects/größe", tmp_path / "bin/python"
