@@ -24,7 +24,8 @@ PIP      := $(BIN)/python -m pip install --quiet --disable-pip-version-check --n
 LOCKED   := $$(command -v flock > /dev/null && echo flock Makefile)
 
 # The environment's programs have its path in them. In a renamed or copied checkout, it is built again.
-IS_IN_PLACE := made=$$(sed -n "s|^command = .* -m venv [^/]*/|/|p" $(VENV)/pyvenv.cfg 2> /dev/null); [ "$${made:-$(VENV)}" -ef $(VENV) ]
+# So is an environment of another Python version.
+IS_IN_PLACE := made=$$(sed -n "s|^command = .* -m venv [^/]*/|/|p" $(VENV)/pyvenv.cfg 2> /dev/null); [ "$${made:-$(VENV)}" -ef $(VENV) ] && [ -e $(BIN)/python$(shell cat .python-version) ]
 .PHONY: $(shell $(IS_IN_PLACE) || ls $(READY) 2> /dev/null)
 
 PACKAGES := apimachinery apiserver cloudcontroller clusterdns componentbase controllers deploy etcdlite hardway kubeclient kubelet kubeproxy metricsserver ociimage pki scheduler
@@ -199,11 +200,6 @@ verify: $(CHECKS) ## Check formatting, lint, types, field names and import contr
 	@$(CHECK) "field names" $(BIN)/python -m tests.fieldnames
 	@$(CHECK) "import contracts" $(BIN)/lint-imports
 
-# mypy has a separate cache for each version, and filling a second one would take `make test` over its budget.
-.PHONY: verify-newest
-verify-newest: $(CHECKS) ## Check the types for the newest supported Python; `verify` does so for the oldest
-	@$(AS_OWNER) $(BIN)/mypy --python-version "$$($(BIN)/python -B -c 'import environment; print(*environment.NEWEST, sep=".")')"
-
 fix: $(CHECKS) ## Apply formatting and the linter's safe fixes
 	@$(AS_OWNER) $(BIN)/ruff check --fix .
 	@$(AS_OWNER) $(BIN)/ruff format .
@@ -264,7 +260,6 @@ library-bytecode: libraries
 
 editable-install: libraries $(MORE_LIBRARIES)
 	@$(STEP) "generated code and the command hardway" $(PIP) --no-build-isolation --editable .
-	@$(AS_OWNER) $(BIN)/python -S environment.py escape $(VENV)
 
 # With -B, root makes no folder for bytecode, to which the owner's steps could not write.
 debian-packages:

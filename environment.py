@@ -1,11 +1,12 @@
 """Makes the virtual environment of this checkout, for `make`. It needs only the standard library.
 
+It also runs on an older Python, in order to find the supported one or to say that it is missing.
+
 python3 environment.py choose PYTHON      prints the better one of this Python and the system's
 python3 environment.py check CHECKOUT     fails if this machine can have no cluster
 python3 environment.py create FOLDER      runs `venv`, if the lock covers this Python
 python3 environment.py pip LOCK           installs the version of pip that a lock file has
 python3 environment.py schemas LOCK       installs the API's schemas, without the rest of their package
-python3 environment.py escape FOLDER      lets that environment find the checkout in any locale
 python3 environment.py compile LOCK       makes the bytecode of the installed libraries of a lock file
 """
 
@@ -23,9 +24,9 @@ import zipfile
 from importlib import metadata
 from pathlib import Path
 
-OLDEST = (3, 11)
-NEWEST = (3, 14)  # the lock has no wheels for later ones, which pip would report as tampering
-FIT = f"import ensurepip, ssl, sys, venv; assert {OLDEST} <= sys.version_info[:2] <= {NEWEST}"
+# The lock has wheels only for this version, and pip would report the lack of others as tampering.
+VERSION = Path(__file__).with_name(".python-version").read_text(encoding="utf-8").strip()
+FIT = f"import ensurepip, ssl, sysconfig, venv; assert sysconfig.get_python_version() == {VERSION!r}"
 # A cluster imports nothing from these folders: the libraries' own tests, and the tools of the build.
 NOT_COMPILED = {"tests", "distutils", "f2py", "grpc_tools", "hatchling", "pip", "setuptools"}
 SCHEMAS = "kubernetes-validate"
@@ -44,21 +45,20 @@ def choose(system: Path) -> int:
     """Print the interpreter for the environment: this one if it is optimised, or else the system's.
 
     Distributions build Python with profile-guided optimisation. pyenv and a plain `./configure` do not.
-    If neither is supported, as on Ubuntu 22.04, the PATH may have one with its version in the name.
+    If both have another version, the PATH may have one with the version in its name.
     """
     optimised = "--enable-optimizations" in (sysconfig.get_config_var("CONFIG_ARGS") or "")
     usual = [sys.executable, str(system)] if optimised else [str(system), sys.executable]
-    by_version = [f"python3.{minor}" for minor in range(NEWEST[1], OLDEST[1] - 1, -1)]
-    print(shlex.quote(next(filter(is_fit, usual + by_version), sys.executable)))
+    print(shlex.quote(next(filter(is_fit, [*usual, f"python{VERSION}"]), sys.executable)))
     return 0
 
 
 def require_version() -> None:
     """Exit unless the lock covers this Python."""
-    if not OLDEST <= sys.version_info[:2] <= NEWEST:
+    if "{}.{}".format(*sys.version_info) != VERSION:
         found = f"{sys.executable} is {sys.version.split()[0]}"
         remedy = "docs/install.md#get-a-supported-python has the command that installs one beside it"
-        sys.exit(f"Hardway needs Python 3.11 to 3.14, and {found}: {remedy}")
+        sys.exit(f"Hardway needs Python {VERSION}, and {found}: {remedy}")
 
 
 def check(checkout: Path) -> int:
@@ -91,7 +91,7 @@ def _run_pip(arguments: list[str], pin: str) -> int:
 
 
 def install_pip(lock: Path) -> int:
-    """Install the locked pip, because Debian 12's takes twice as long for the libraries.
+    """Install the locked pip, because an old one takes twice as long for the libraries.
 
     Python's own pip does this from its wheel. To install that one first, with ensurepip, would take seconds.
     """
@@ -127,19 +127,6 @@ def install_schemas(lock: Path) -> int:
     return 0
 
 
-def escape(folder: Path) -> int:
-    """Rewrite the .pth file of the editable install in ASCII.
-
-    Python 3.11 reads it in the locale's encoding. With LC_ALL=C and another alphabet in the checkout's path,
-    it would not even start.
-    """
-    for file in folder.glob("lib/python*/site-packages/_*hardway.pth"):
-        checkout = file.read_text(encoding="utf-8").rstrip("\n")
-        if not checkout.isascii():
-            file.write_text(f"import sys; sys.path.append({checkout!a})\n")
-    return 0
-
-
 def compile_libraries(lock: Path) -> int:
     """Make the bytecode of the libraries in a lock file. pip would also compile what is never imported."""
     for name in re.findall(r"(?m)^([\w.-]+)==", lock.read_text(encoding="utf-8")):
@@ -158,7 +145,6 @@ if __name__ == "__main__":
         "create": create,
         "pip": install_pip,
         "schemas": install_schemas,
-        "escape": escape,
         "compile": compile_libraries,
     }
     sys.exit(commands[command](Path(argument)))

@@ -14,7 +14,7 @@ from __future__ import annotations
 import datetime
 import functools
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
+from typing import Any, TypeVar, cast, overload
 
 from apimachinery.api import HasConditions, HasMetadata, HasSpec, HasStatus, ObjectMeta, OwnerReference
 
@@ -24,15 +24,9 @@ AnyObject = Mapping[str, Any]
 """The type for a parameter that is only read. It accepts an Object as well as a Pod or a Node."""
 
 # For code that serves every kind. A plain `Informer` holds Objects, and an `Informer[Pod]` holds Pods.
-if TYPE_CHECKING:
-    import typing_extensions  # Python's own TypeVar has no default before 3.13
-
-    ObjectT = typing_extensions.TypeVar("ObjectT", bound=AnyObject, default=Object)
-    Decoded = typing_extensions.TypeVar("Decoded", default=Object)
-    """A response whose type the caller declares: `page: PodList = await client.list(...)`."""
-else:
-    ObjectT = TypeVar("ObjectT")
-    Decoded = TypeVar("Decoded")
+ObjectT = TypeVar("ObjectT", bound=AnyObject, default=Object)
+Decoded = TypeVar("Decoded", default=Object)
+"""A response whose type the caller declares: `page: PodList = await client.list(...)`."""
 _Part = TypeVar("_Part")
 
 MAX_DEPTH = 200

@@ -1,4 +1,4 @@
-"""System calls that Python 3.11 lacks (namespaces, mounts, prctl), or that some builds lack (memfd, pidfd).
+"""System calls that Python lacks (mounts, prctl), or that some builds lack (memfd, pidfd).
 
 All of them raise OSError with the target's name. This module uses only the standard library, because the
 embedded runtime starts a shim with it for each container. The numbers are those of <linux/sched.h>,

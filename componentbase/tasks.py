@@ -16,7 +16,7 @@ from typing import Any
 
 import uvloop
 
-from componentbase import stacks, timeouts, tracing
+from componentbase import stacks, tracing
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock, until_beat
 from componentbase.failures import is_unforeseen
@@ -51,7 +51,6 @@ def run(main: Callable[[], Awaitable[None]], *, shutdown_grace: float = SHUTDOWN
     Returns the exit status: 0 after a return or a signal, 1 after an exception, which is logged. A second
     signal, or a shutdown longer than `shutdown_grace` seconds, terminates the process at once.
     """
-    timeouts.correct()
     with asyncio.Runner(loop_factory=loop_factory) as runner:
         loop = runner.get_loop()
         loop.set_exception_handler(_log_loop_error)

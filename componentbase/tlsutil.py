@@ -92,11 +92,10 @@ def peer(connection: ssl.SSLObject) -> dict[str, bytes | str | None]:
 
 
 def _with_issuers(der: bytes, connection: ssl.SSLObject) -> PeerCertificate:
-    # SSLObject has this method itself only since Python 3.13.
-    chain = connection._sslobj.get_verified_chain()  # type: ignore[attr-defined]
+    chain = connection.get_verified_chain()
     issuers = _last_issuers(der)
     if chain:
-        issuers[:] = [ssl.PEM_cert_to_DER_cert(issuer.public_bytes()) for issuer in chain[1:]]
+        issuers[:] = chain[1:]
     certificate = PeerCertificate(der)
     certificate.issuers = tuple(issuers)
     return certificate

@@ -2,20 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeVar, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 if TYPE_CHECKING:
-    import typing_extensions  # Python's own TypeVar has no default before 3.13
-
     from apimachinery import api
     from apimachinery.objects import AnyObject, Object
 
-    _Object_co = typing_extensions.TypeVar("_Object_co", bound=AnyObject, covariant=True, default=Any)
-else:
-    _Object_co = TypeVar("_Object_co", covariant=True)
 
-
-class GVR(NamedTuple, Generic[_Object_co]):
+class GVR[Kind: AnyObject = Any](NamedTuple):
     """Group, version and plural name of a resource, with its scope and kind.
 
     It also carries the type of its objects. `PODS` is a `GVR[Pod]`, so the client and the informers return a

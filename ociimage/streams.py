@@ -7,7 +7,6 @@ import contextlib
 import gzip
 import lzma
 import re
-import sys
 import tarfile
 import zlib
 from collections.abc import Callable, Iterator
@@ -71,10 +70,7 @@ def uncompressed(file: IO[bytes], what: str) -> Iterator[IO[bytes]]:
 def _read_zstd(file: IO[bytes], what: str) -> Iterator[Any]:
     """Decompress zstd. The import is late, so that a Python without that module reads all other files."""
     try:
-        if sys.version_info >= (3, 14):
-            from compression import zstd
-        else:
-            from backports import zstd
+        from compression import zstd
     except ImportError as error:
         raise BadImage(f"{what} is compressed with zstd, which this Python cannot read: {error}") from error
     try:

@@ -7,14 +7,12 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-SYSTEM_PYTHONS = (Path("/usr/bin/python3"), Path("/usr/local/bin/python3"))
+SYSTEM_PYTHONS = [Path(folder, f"python3.{sys.version_info.minor}") for folder in ("/usr/bin", "/usr/local/bin")]
 MIN_SPEEDUP = 1.25  # smaller differences may be noise
 
 # Prints the CPU seconds that a small benchmark takes. Fails if the interpreter cannot host our environment.
 _PROGRAM = """
-import ensurepip, sys, time, venv
-
-assert sys.version_info >= (3, 11)
+import ensurepip, time, venv
 
 class Item:
     def __init__(self, value):

@@ -43,14 +43,14 @@ def test_an_optimised_python_is_chosen(
     assert shlex.split(capsys.readouterr().out) == [sys.executable if own_is_chosen else str(link)]
 
 
-@pytest.mark.parametrize("minor", [10, 15])
+@pytest.mark.parametrize("minor", [13, 15])
 def test_a_python_outside_of_the_lock_gets_one_line(tmp_path: Path, minor: int) -> None:
     program = (
         f"import runpy, sys; sys.version_info = (3, {minor}); runpy.run_path('{SCRIPT}', None, '__main__')"
     )
     done = subprocess.run([sys.executable, "-c", program, "create", tmp_path], capture_output=True, text=True)
     (line,) = done.stderr.splitlines()
-    assert line.startswith("Hardway needs Python 3.11 to 3.14")
+    assert line.startswith("Hardway needs Python 3.14, and")
     assert "docs/install.md#get-a-supported-python" in line
     assert "\n## Get a supported Python\n" in SCRIPT.with_name("docs").joinpath("install.md").read_text()
     assert list(tmp_path.iterdir()) == []
@@ -59,11 +59,11 @@ def test_a_python_outside_of_the_lock_gets_one_line(tmp_path: Path, minor: int) 
 def test_a_supported_python_is_found_beside_an_old_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    (tmp_path / "python3.12").symlink_to(sys.executable)
+    (tmp_path / "python3.14").symlink_to(sys.executable)
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr(sys, "executable", "/bin/false")
     assert runpy.run_path(str(SCRIPT))["choose"](Path("/bin/false")) == 0
-    assert capsys.readouterr().out == "python3.12\n"
+    assert capsys.readouterr().out == "python3.14\n"
 
 
 @pytest.mark.medium
@@ -112,13 +112,3 @@ def test_an_environment_without_pip_gets_the_verified_one(tmp_path: Path, is_gen
     assert [each.name for each in folder.glob("lib/*/*/pip-*")] == ["pip-99.dist-info"] * is_genuine
     file.unlink()  # a second run needs no download
     assert (subprocess.run(command, env=variables, check=False).returncode == 0) is is_genuine
-
-
-def test_a_checkout_in_another_alphabet_is_found_in_the_c_locale(tmp_path: Path) -> None:
-    venv.create(tmp_path, symlinks=True)
-    checkout, python = tmp_path / "My Projects/größe", tmp_path / "bin/python"
-    (checkout / "ours").mkdir(parents=True)
-    (site,) = tmp_path.glob("lib/python*/site-packages")
-    (site / "_hardway.pth").write_text(str(checkout), encoding="utf-8")
-    subprocess.run([python, "-S", SCRIPT, "escape", tmp_path], env={"LC_ALL": "C"}, check=True)
-    assert subprocess.run([python, "-c", "import ours"], env={"LC_ALL": "C"}).returncode == 0

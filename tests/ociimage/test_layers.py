@@ -5,6 +5,7 @@ from __future__ import annotations
 import gzip
 import io
 import os
+from compression import zstd
 from pathlib import Path
 from random import Random
 
@@ -14,7 +15,6 @@ from ociimage import layers
 from ociimage.errors import BadImage
 from ociimage.layout import LAYER
 from tests.ociimage.making import BIND_SERVICE, Entry, described, layer, unpacked
-from tests.support import zstd
 
 
 def stack(text: str) -> list[bytes]:

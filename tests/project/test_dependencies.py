@@ -23,8 +23,6 @@ NOT_NEEDED = {"pytest", "kopf"}  # the user brings these: one loads our plugin, 
 FOR_DEBUGGING = {Requirement(text).name for text in PROJECT["project"]["optional-dependencies"]["debug"]}
 OPTIONAL = {"sniffio"}  # a library imports these, and does not declare them
 NAMESPACES = {
-    "backports": ["backports.zstd"],
-    "compression": ["backports.zstd"],  # its name in Python 3.14
     "google": ["protobuf"],
     "opentelemetry": [
         "opentelemetry-api",

@@ -26,7 +26,7 @@ SOURCES = (
 PYTHON = """\
 mkdir -p .venv/bin
 echo "command = /usr/bin/python3 -m venv $PWD/.venv" > .venv/pyvenv.cfg
-for name in python pip hardway ruff mypy lint-imports; do
+for name in python python3.14 pip hardway ruff mypy lint-imports; do
     echo 'echo "$@" >> calls; exit ${CODE:-0}' > .venv/bin/$name
 done
 chmod +x .venv/bin/*
@@ -46,8 +46,17 @@ def checkout(tmp_path: Path) -> Path:
         (checkout / name).parent.mkdir(parents=True, exist_ok=True)
         (checkout / name).touch()
     shutil.copy(ROOT / "Makefile", checkout)
+    shutil.copy(ROOT / ".python-version", checkout)
     (checkout / "python").write_text(PYTHON)
     return checkout
+
+
+def test_an_environment_of_another_python_version_is_replaced(checkout: Path) -> None:
+    assert status(checkout) == 0
+    (checkout / ".venv/bin/python3.14").rename(old := checkout / ".venv/bin/python3.11")
+    assert status(checkout) == status(checkout) == 0
+    assert (checkout / "built").read_text() == "\n\n"
+    assert not old.exists()
 
 
 def test_a_renamed_checkout_gets_a_new_environment(checkout: Path, tmp_path: Path) -> None:

@@ -17,6 +17,7 @@ import tarfile
 import threading
 import zipfile
 from collections.abc import Iterator
+from compression import zstd
 from pathlib import Path
 from typing import Any
 
@@ -26,7 +27,7 @@ from deploy.system import debs
 from deploy.system.pinned import CLIENT, Conda, FetchError, conda_url, fetch, home
 from tests.programs import __main__ as programs
 from tests.programs import pins
-from tests.support import needs, skips, zstd
+from tests.support import needs, skips
 
 FILE = "sample-1.0-0.conda"
 IN_OLDER_FORMAT = "sample-1.0-0.tar.bz2"

@@ -7,6 +7,7 @@ import subprocess
 import tomllib
 
 import pytest
+from packaging.specifiers import SpecifierSet
 
 import environment
 from componentbase.version import VERSION
@@ -32,18 +33,10 @@ def test_a_dry_run_of_make_only_prints_its_tests(target: str) -> None:
     assert re.search("^false .*--part quick", printed, re.MULTILINE)
 
 
-def test_pull_requests_run_on_the_newest_supported_python() -> None:
-    major, minor = environment.NEWEST
-    assert f"image: python:{major}.{minor}-" in (ROOT / ".github/workflows/ci.yaml").read_text()
-
-
-@pytest.mark.needs("make")
-def test_ci_checks_the_types_for_the_oldest_and_the_newest_python() -> None:
-    oldest, newest = (f"{major}.{minor}" for major, minor in (environment.OLDEST, environment.NEWEST))
-    assert tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["mypy"]["python_version"] == oldest
-    assert "\nmake verify-newest\n" in (ROOT / ".ci/run").read_text()
-    command = ["make", "--silent", "verify-newest", "--old-file=.venv/.check-packages", "AS_OWNER=echo"]
-    assert f"mypy --python-version {newest}\n" in subprocess.check_output(command, cwd=ROOT, text=True)
+def test_the_package_and_the_workflows_name_the_python_of_the_checkout() -> None:
+    required = SpecifierSet(tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["requires-python"])
+    assert list(required.filter(f"3.{minor}" for minor in range(30))) == [environment.VERSION]
+    assert f"python:{environment.VERSION}-" in (ROOT / ".github/workflows/run.yaml").read_text()
 
 
 @pytest.mark.needs("actionlint")

@@ -44,7 +44,6 @@ from componentbase import (
     mountinfo,
     series,
     tasks,
-    timeouts,
     tlsutil,
     virtualtime,
 )
@@ -143,7 +142,6 @@ def applied(machine: Machine) -> Iterator[None]:
     Raises LibraryChanged if an installed library cannot be patched.
     """
     internals.check()
-    timeouts.correct()
     with Patcher() as patcher:
         _control_garbage(patcher, machine)
         _patch_clocks(patcher, machine)

@@ -6,6 +6,7 @@ import base64
 import gzip
 import hashlib
 from collections.abc import Callable, Mapping, Sequence
+from compression import zstd
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -13,7 +14,6 @@ from ociimage.layout import CONFIG, INDEXES, LAYER, MANIFEST, MANIFESTS, Descrip
 from tests.deploy.archives import OTHER
 from tests.ociimage.making import OURS, Entry, Layout, layer, on
 from tests.real.images.building import PATH, base_layers, layer_of
-from tests.support import zstd
 
 DOCKER = "application/vnd.docker"
 EMBEDDED = ("embedded", "rootless", "one-user")
