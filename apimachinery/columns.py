@@ -14,4 +14,4 @@ def table(
     """
     lines = [header, *([str(cell) for cell in row] for row in rows)]
     widths = [max(min_width, gap + max(map(len, column))) for column in zip(*lines, strict=True)]
-    return "\n".join("".join(map(str.ljust, line, widths)).rstrip() for line in lines)
+    return "\n".join("".join(map(str.ljust, line, widths, strict=False)).rstrip() for line in lines)

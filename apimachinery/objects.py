@@ -14,7 +14,7 @@ from __future__ import annotations
 import datetime
 import functools
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, TypeVar, cast, overload
+from typing import Any, cast, overload
 
 from apimachinery.api import HasConditions, HasMetadata, HasSpec, HasStatus, ObjectMeta, OwnerReference
 
@@ -22,12 +22,6 @@ Object = dict[str, Any]
 """An object of any kind, or a part of one, in the form of its JSON."""
 AnyObject = Mapping[str, Any]
 """The type for a parameter that is only read. It accepts an Object as well as a Pod or a Node."""
-
-# For code that serves every kind. A plain `Informer` holds Objects, and an `Informer[Pod]` holds Pods.
-ObjectT = TypeVar("ObjectT", bound=AnyObject, default=Object)
-Decoded = TypeVar("Decoded", default=Object)
-"""A response whose type the caller declares: `page: PodList = await client.list(...)`."""
-_Part = TypeVar("_Part")
 
 MAX_DEPTH = 200
 """The deepest nesting of a JSON or YAML document."""
@@ -43,7 +37,7 @@ def meta(obj: AnyObject) -> Any:
 
 
 @overload
-def spec(obj: HasSpec[_Part]) -> _Part: ...
+def spec[Part](obj: HasSpec[Part]) -> Part: ...
 @overload
 def spec(obj: AnyObject) -> Object: ...
 def spec(obj: AnyObject) -> Any:
@@ -52,7 +46,7 @@ def spec(obj: AnyObject) -> Any:
 
 
 @overload
-def status(obj: HasStatus[_Part]) -> _Part: ...
+def status[Part](obj: HasStatus[Part]) -> Part: ...
 @overload
 def status(obj: AnyObject) -> Object: ...
 def status(obj: AnyObject) -> Any:
@@ -226,7 +220,7 @@ def owner_reference(owner: AnyObject, api_version: str, kind: str) -> Any:
 
 
 @overload
-def condition(obj: HasStatus[HasConditions[_Part]], kind: str) -> _Part | None: ...
+def condition[Part](obj: HasStatus[HasConditions[Part]], kind: str) -> Part | None: ...
 @overload
 def condition(obj: AnyObject, kind: str) -> Object | None: ...
 def condition(obj: AnyObject, kind: str) -> Any:
@@ -234,7 +228,7 @@ def condition(obj: AnyObject, kind: str) -> Any:
     return find_condition(status(obj).get("conditions") or (), kind)
 
 
-def find_condition(conditions: Iterable[ObjectT], kind: str) -> ObjectT | None:
+def find_condition[ObjectT: AnyObject](conditions: Iterable[ObjectT], kind: str) -> ObjectT | None:
     return next((c for c in conditions if c.get("type") == kind), None)
 
 
@@ -244,13 +238,13 @@ def condition_status(obj: AnyObject, kind: str) -> str:
     return str(found.get("status", "")) if found else ""
 
 
-def set_condition(conditions: Sequence[ObjectT], new: ObjectT) -> list[ObjectT]:
+def set_condition[ObjectT: AnyObject](conditions: Sequence[ObjectT], new: ObjectT) -> list[ObjectT]:
     """The conditions with `new` in place of the one of its type, or with `new` added."""
     out = [new if c.get("type") == new["type"] else c for c in conditions]
     return out if find_condition(conditions, new["type"]) else [*out, new]
 
 
-def set_condition_once(conditions: Sequence[ObjectT], new: ObjectT) -> list[ObjectT]:
+def set_condition_once[ObjectT: AnyObject](conditions: Sequence[ObjectT], new: ObjectT) -> list[ObjectT]:
     """Return the conditions with `new` added, or in place of the one of its type.
 
     If one has the same type and status already, it stays and keeps its times.
@@ -261,34 +255,36 @@ def set_condition_once(conditions: Sequence[ObjectT], new: ObjectT) -> list[Obje
     return set_condition(conditions, new)
 
 
-def set_condition_at(conditions: Sequence[ObjectT], new: ObjectT, now: float) -> list[ObjectT]:
+def set_condition_at[ObjectT: AnyObject](
+    conditions: Sequence[ObjectT], new: ObjectT, now: float
+) -> list[ObjectT]:
     """Like `set_condition`, with a `lastTransitionTime` that changes only when the status does."""
     old = find_condition(conditions, new["type"])
     since = old.get("lastTransitionTime") if old and old.get("status") == new["status"] else format_time(now)
     return set_condition(conditions, edited(new, lastTransitionTime=since))
 
 
-def drop_condition(conditions: Sequence[ObjectT], kind: str) -> list[ObjectT]:
+def drop_condition[ObjectT: AnyObject](conditions: Sequence[ObjectT], kind: str) -> list[ObjectT]:
     return [c for c in conditions if c.get("type") != kind]
 
 
 # -- copies --------------------------------------------------------------------------------------------------
 
 
-def edited(obj: ObjectT, **parts: Any) -> ObjectT:
+def edited[ObjectT: AnyObject](obj: ObjectT, **parts: Any) -> ObjectT:
     """A shallow copy with top-level parts replaced."""
     return cast("ObjectT", {**obj, **parts})
 
 
-def with_status(obj: ObjectT, new_status: AnyObject) -> ObjectT:
+def with_status[ObjectT: AnyObject](obj: ObjectT, new_status: AnyObject) -> ObjectT:
     return edited(obj, status=new_status)
 
 
-def with_metadata(obj: ObjectT, **fields: object) -> ObjectT:
+def with_metadata[ObjectT: AnyObject](obj: ObjectT, **fields: object) -> ObjectT:
     return edited(obj, metadata={**meta(obj), **fields})
 
 
-def without_finalizer(obj: ObjectT, finalizer: str) -> ObjectT:
+def without_finalizer[ObjectT: AnyObject](obj: ObjectT, finalizer: str) -> ObjectT:
     return with_metadata(obj, finalizers=[each for each in finalizers(obj) if each != finalizer])
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from apimachinery import objects as o
 from apimachinery import quantity
 from apimachinery.api import ObjectReference, PersistentVolume, PersistentVolumeClaim
-from apimachinery.objects import AnyObject, ObjectT
+from apimachinery.objects import AnyObject
 from apimachinery.quantity import Quantity
 
 BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
@@ -84,7 +84,7 @@ def reference_to(claim: PersistentVolumeClaim) -> ObjectReference:
     }
 
 
-def annotated(obj: ObjectT, **notes: str) -> ObjectT:
+def annotated[ObjectT: AnyObject](obj: ObjectT, **notes: str) -> ObjectT:
     """A copy of the object with the annotations `notes` added."""
     return o.with_metadata(obj, annotations={**o.annotations_of(obj), **notes})
 

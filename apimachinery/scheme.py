@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any, ClassVar, NamedTuple, Protocol, TypeAlias
+from typing import Any, ClassVar, NamedTuple, Protocol
 
 from apimachinery.errors import Cause
 from apimachinery.objects import Object
 
-OfKind: TypeAlias = Any
+type OfKind = Any
 """An object of a strategy's own kind. A step declares it with the type of the API, or as an Object."""
 
 ALL_VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")

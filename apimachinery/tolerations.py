@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 
-from apimachinery.objects import AnyObject, ObjectT
+from apimachinery.objects import AnyObject
 
 
 def tolerates(toleration: AnyObject, taint: AnyObject) -> bool:
@@ -20,7 +20,7 @@ def tolerates(toleration: AnyObject, taint: AnyObject) -> bool:
     return operator == "Exists"
 
 
-def untolerated(
+def untolerated[ObjectT: AnyObject](
     node_taints: Iterable[ObjectT], tolerations: Sequence[AnyObject], effects: Collection[str]
 ) -> list[ObjectT]:
     """Taints with one of the effects that no toleration covers."""

@@ -74,7 +74,7 @@ def _authorities_to_name(bundle: bytes) -> list[bytes]:
     try:
         certificates = x509.load_pem_x509_certificates(bundle)
         by_subject = {each.subject.public_bytes(): each for each in certificates}
-    except (ValueError, x509.InvalidVersion):  # OpenSSL trusts some certificates that this parser refuses
+    except ValueError, x509.InvalidVersion:  # OpenSSL trusts some certificates that this parser refuses
         return []
     if sum(len(subject) + 2 for subject in by_subject) > _MAX_NAME_BYTES:  # each has its length before it
         return []

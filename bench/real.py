@@ -22,7 +22,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 import uvloop
 
@@ -35,8 +34,6 @@ from bench.etcd.members import Cluster, three_members
 from bench.harness import equalwork, plane
 from deploy import ROOT
 from kubeclient.rest import ConnectionFailed, StatusError
-
-T = TypeVar("T")
 
 PODS = 5_000
 RATE, TIME, SIZE = "/s", "ms", "MiB"
@@ -100,7 +97,9 @@ class Row:
         return f"| {self.name} | {' | '.join(cells)} | {statistics.median(ratios):.2f}{spread} |"
 
 
-async def _compare(name: str, unit: str, sides: Sequence[T], turn: Callable[[T], Awaitable[float]]) -> None:
+async def _compare[T](
+    name: str, unit: str, sides: Sequence[T], turn: Callable[[T], Awaitable[float]]
+) -> None:
     """Print a row. If a turn fails, the row names its side, and the other rows are still measured."""
     pairs = [[0.0, 0.0] for _ in range(turns.CYCLES)]
     for cycle, pair in enumerate(pairs):

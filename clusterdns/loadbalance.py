@@ -35,7 +35,7 @@ def places_of_addresses(response: bytes) -> Places:
             position = end_of_name + 10 + size
             if _ADDRESS_SIZES.get(kind) == size and position <= len(response):
                 by_set.setdefault((name, kind), []).append(slice(position - size, position))
-    except (struct.error, IndexError):
+    except struct.error, IndexError:
         return []
     return [places for places in by_set.values() if len(places) > 1]
 

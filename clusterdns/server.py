@@ -97,7 +97,7 @@ class _Tcp:
         try:
             if self._open <= MAX_TCP_CONNECTIONS:
                 await self._converse(reader, writer)
-        except (TimeoutError, OSError, asyncio.IncompleteReadError):
+        except TimeoutError, OSError, asyncio.IncompleteReadError:
             pass
         finally:
             self._open -= 1

@@ -7,14 +7,12 @@ import math
 from collections.abc import Callable
 from functools import cached_property
 from types import TracebackType
-from typing import Any, Final, Generic, TypeVar
-
-T = TypeVar("T")
+from typing import Any, Final
 
 _INTERVAL: Final = 0.01  # seconds between two searches for expired waits, at least
 
 
-class Timetable(Generic[T]):
+class Timetable[T]:
     """Calls `expire` for each item that is not removed in time. It belongs to one event loop."""
 
     def __init__(self, expire: Callable[[T], None]) -> None:

@@ -51,7 +51,7 @@ def set_etcd_level(method: str, body: bytes) -> tuple[int, str]:
     try:
         fields = json.loads(body.upper())  # Go ignores the case of the key and of the level
         level = ETCD_LEVELS[fields["LEVEL"]]
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return 400, 'Invalid log level: the body must be like {"Level":"DEBUG"}\n'
     logging.getLogger().setLevel(level)
     return 204, ""

@@ -6,12 +6,8 @@ set acts in another order in each run, and a simulated failure would not replay.
 
 from __future__ import annotations
 
-from typing import TypeVar
 
-T = TypeVar("T")
-
-
-class OrderedSet(dict[T, None]):
+class OrderedSet[T](dict[T, None]):
     """A dict without values, so that `in`, `len` and iteration keep their speed."""
 
     __slots__ = ()

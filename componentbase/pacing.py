@@ -5,14 +5,11 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Iterable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 SLICE = 0.005  # seconds
 
 
-async def paced(items: Iterable[T]) -> AsyncIterator[T]:
+async def paced[T](items: Iterable[T]) -> AsyncIterator[T]:
     """The items, with a turn of the loop after each slice. Their collection must not change meanwhile."""
     due = time.perf_counter() + SLICE
     for item in items:

@@ -150,7 +150,7 @@ def _openssl() -> ctypes.CDLL | None:
             function = getattr(library, name)
             function.restype = result
             function.argtypes = arguments
-    except (OSError, AttributeError):
+    except OSError, AttributeError:
         return None
     return library
 

@@ -15,12 +15,11 @@ import math
 import selectors
 import time
 from collections.abc import Awaitable, Callable, Iterator
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from componentbase import tasks
 from componentbase.clock import RealClock
 
-T = TypeVar("T")
 Ready = list[tuple[selectors.SelectorKey, int]]
 Select = Callable[[float | None], Ready]
 
@@ -156,14 +155,14 @@ class VirtualLoop(asyncio.SelectorEventLoop):
     def time(self) -> float:
         return self.clock.monotonic()
 
-    def run_in_executor(self, executor: Any, func: Callable[..., T], *args: Any) -> asyncio.Future[T]:  # type: ignore[override]
+    def run_in_executor[T](self, executor: Any, func: Callable[..., T], *args: Any) -> asyncio.Future[T]:  # type: ignore[override]
         return self._count_as_job(super().run_in_executor(executor, func, *args))
 
     async def shutdown_default_executor(self, *timeout: Any) -> None:
         """Skip no time while the threads end. Newer Pythons set a timeout here, which would fire at once."""
         await self._count_as_job(self.create_task(super().shutdown_default_executor(*timeout)))
 
-    def _count_as_job(self, job: asyncio.Future[T]) -> asyncio.Future[T]:
+    def _count_as_job[T](self, job: asyncio.Future[T]) -> asyncio.Future[T]:
         self._jobs.add(job)
         job.add_done_callback(self._jobs.discard)
         return job
@@ -204,7 +203,7 @@ def replace_time(clock: VirtualClock) -> Iterator[None]:
         time.time, time.monotonic = before
 
 
-def run(main: Awaitable[T], clock: VirtualClock | None = None, *, real_timeout: float = 100.0) -> T:
+def run[T](main: Awaitable[T], clock: VirtualClock | None = None, *, real_timeout: float = 100.0) -> T:
     """Like `asyncio.run`, on virtual time: `await asyncio.sleep(3600)` returns at once, an hour later.
 
     Periodic timers would keep it busy for ever if `main` hangs. So it fails after `real_timeout` seconds.

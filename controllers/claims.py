@@ -23,10 +23,10 @@ import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from http import HTTPStatus
-from typing import Any, Generic
+from typing import Any
 
 from apimachinery import errors, objects
-from apimachinery.objects import AnyObject, Object, ObjectT
+from apimachinery.objects import AnyObject, Object
 from apimachinery.selectors import LabelSelector, label_selector_from
 from componentbase.log import V2, kobj
 from controllers.runtime import Controller, claimable, ignore_not_found, in_namespace
@@ -36,11 +36,11 @@ from kubeclient.rest import STRATEGIC, RestClient
 
 log = logging.getLogger(__name__)
 
-Predicate = Callable[[ObjectT], bool]
+type Predicate[ObjectT] = Callable[[ObjectT], bool]
 
 
 @dataclass(frozen=True, slots=True)
-class Claims(Generic[ObjectT]):
+class Claims[ObjectT: AnyObject = Object]:
     """The candidates, sorted by what to do with them."""
 
     keep: tuple[ObjectT, ...] = ()
@@ -71,7 +71,7 @@ def enqueue_adopters(
     return handle
 
 
-def compute_claims(
+def compute_claims[ObjectT: AnyObject](
     owner: AnyObject,
     owner_kind: str,
     matches: Predicate[ObjectT],
@@ -104,7 +104,7 @@ def compute_claims(
 
 
 @dataclass(frozen=True, slots=True)
-class Claimer(Generic[ObjectT]):
+class Claimer[ObjectT: AnyObject = Object]:
     """Executes claims for one kind of owner and one kind of dependent."""
 
     client: RestClient

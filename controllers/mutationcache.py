@@ -9,14 +9,13 @@ one.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Generic
 
 from apimachinery import objects as o
-from apimachinery.objects import ObjectT
+from apimachinery.objects import AnyObject, Object
 from kubeclient.informer import Informer, Write
 
 
-class MutationCache(Generic[ObjectT]):
+class MutationCache[ObjectT: AnyObject = Object]:
     """Reads from one informer's store, combined with this process' own updates."""
 
     def __init__(self, source: Informer[ObjectT]) -> None:

@@ -14,11 +14,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from apimachinery import errors, objects
 from apimachinery.api import Pod
-from apimachinery.objects import AnyObject, ObjectT
+from apimachinery.objects import AnyObject
 from componentbase.log import V2, kobj
 from controllers import pods
 from controllers.pods import AnyPod, AnyTemplate
@@ -26,7 +25,6 @@ from controllers.runtime import Controller
 from kubeclient.manager.written import Written
 from kubeclient.resources import GVR, PODS
 
-Item = TypeVar("Item")
 FIRST_BATCH_SIZE = 1
 
 
@@ -106,7 +104,9 @@ def namespace_terminating(error: errors.StatusError) -> bool:
 # -- many requests -------------------------------------------------------------------------------------------
 
 
-async def run_with_slow_start(items: Sequence[Item], action: Callable[[Item], Awaitable[object]]) -> None:
+async def run_with_slow_start[Item](
+    items: Sequence[Item], action: Callable[[Item], Awaitable[object]]
+) -> None:
     """Run the action for each item in batches of growing size, and stop after a batch with an error.
 
     This way an exhausted quota or an invalid template causes one failed request instead of five hundred.
@@ -127,7 +127,7 @@ def slow_start_batches(count: int) -> Iterator[int]:
         size *= 2
 
 
-async def run_for_all(items: Sequence[Item], action: Callable[[Item], Awaitable[object]]) -> None:
+async def run_for_all[Item](items: Sequence[Item], action: Callable[[Item], Awaitable[object]]) -> None:
     """Run the action for all items at once. The first error is raised only after every call has returned."""
     calls = [action(item) for item in items]
     for outcome in await asyncio.gather(*calls, return_exceptions=True):
@@ -147,7 +147,7 @@ def owner_key(dependent: AnyObject, kind: str) -> str | None:
     return f"{objects.namespace(dependent)}/{reference['name']}"
 
 
-def enqueue_owner(
+def enqueue_owner[ObjectT: AnyObject](
     controller: Controller, kind: str, on_orphan: Callable[[ObjectT], None]
 ) -> Callable[[ObjectT], None]:
     """Return an informer handler that enqueues an object's controlling owner if the owner is of this kind.

@@ -16,7 +16,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 
 from apimachinery import objects
 from apimachinery.api import Pod, Service
-from apimachinery.objects import AnyObject, ObjectT
+from apimachinery.objects import AnyObject
 from componentbase import tasks
 from controllers.options import Options
 from kubeclient.informer import Informer
@@ -33,25 +33,27 @@ Periodic = loops.Periodic[Options]
 _NO_CONTROLLER = ""
 
 
-def in_namespace(informer: Informer[ObjectT], namespace: str) -> list[ObjectT]:
+def in_namespace[ObjectT: AnyObject](informer: Informer[ObjectT], namespace: str) -> list[ObjectT]:
     """The cached objects of one namespace."""
     _ensure_index(informer, "namespace", _index_by_namespace)
     return informer.store.by_index("namespace", namespace)
 
 
-def count_in_namespace(informer: Informer[ObjectT], namespace: str) -> int:
+def count_in_namespace[ObjectT: AnyObject](informer: Informer[ObjectT], namespace: str) -> int:
     """The number of cached objects in one namespace."""
     _ensure_index(informer, "namespace", _index_by_namespace)
     return informer.store.count("namespace", namespace)
 
 
-def controlled(informer: Informer[ObjectT], namespace: str, controller_uid: str) -> list[ObjectT]:
+def controlled[ObjectT: AnyObject](
+    informer: Informer[ObjectT], namespace: str, controller_uid: str
+) -> list[ObjectT]:
     """The cached objects of a namespace whose controller has this UID; "" selects those without one."""
     _ensure_index(informer, "controller", _index_by_controller)
     return informer.store.by_index("controller", f"{namespace}/{controller_uid}")
 
 
-def claimable(informer: Informer[ObjectT], owner: AnyObject) -> list[ObjectT]:
+def claimable[ObjectT: AnyObject](informer: Informer[ObjectT], owner: AnyObject) -> list[ObjectT]:
     """The cached objects that the owner could keep, release or adopt (see `claims.py`)."""
     namespace = objects.namespace(owner)
     owned = controlled(informer, namespace, objects.uid(owner))
@@ -59,13 +61,15 @@ def claimable(informer: Informer[ObjectT], owner: AnyObject) -> list[ObjectT]:
     return owned + orphans
 
 
-def on_node(pods: Informer[ObjectT], node: str) -> list[ObjectT]:
+def on_node[ObjectT: AnyObject](pods: Informer[ObjectT], node: str) -> list[ObjectT]:
     """The cached pods that are assigned to a node."""
     _ensure_index(pods, "node", _index_by_node)
     return pods.store.by_index("node", node)
 
 
-def with_labels(informer: Informer[ObjectT], namespace: str, labels: Mapping[str, str]) -> list[ObjectT]:
+def with_labels[ObjectT: AnyObject](
+    informer: Informer[ObjectT], namespace: str, labels: Mapping[str, str]
+) -> list[ObjectT]:
     """The cached objects of a namespace that have all of these labels. `labels` must not be empty."""
     _ensure_index(informer, "label", _index_by_label)
     store = informer.store
@@ -98,7 +102,9 @@ def _index_by_selector(service: AnyObject) -> list[str]:
     return _label_values(objects.namespace(service), objects.spec(service).get("selector") or {})[-1:]
 
 
-def _ensure_index(informer: Informer[ObjectT], name: str, values_of: IndexFunc[ObjectT]) -> None:
+def _ensure_index[ObjectT: AnyObject](
+    informer: Informer[ObjectT], name: str, values_of: IndexFunc[ObjectT]
+) -> None:
     if not informer.store.has_index(name):
         informer.add_index(name, values_of)
 

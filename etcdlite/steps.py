@@ -18,10 +18,9 @@ from __future__ import annotations
 
 import io
 from collections.abc import Callable, Generator, Iterable, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
-T = TypeVar("T")
-Steps = Generator[None, None, T]
+type Steps[T] = Generator[None, None, T]
 
 KEYS_PER_STEP: Final = 500  # a few milliseconds
 GLANCE: Final = 0.1  # the cost of looking at a key, compared with reading or changing it
@@ -54,7 +53,7 @@ def take_step(steps: Steps[Any]) -> bool:
     return False
 
 
-def without_pauses(steps: Steps[T]) -> T:
+def without_pauses[T](steps: Steps[T]) -> T:
     """Run all steps now, and return the result. This is for a thread, or for a member that starts."""
     try:
         while True:
@@ -75,7 +74,7 @@ def join(parts: Iterable[bytes], budget: Budget) -> Steps[bytes]:
     return joined.getvalue()  # this makes no copy
 
 
-def sort(
+def sort[T](
     items: Sequence[T], budget: Budget, key: Callable[[T], Any] | None = None, *, reverse: bool = False
 ) -> Steps[list[T]]:
     """Like `sorted`, as a merge sort. Python's own sort merges two sorted runs in one fast pass."""

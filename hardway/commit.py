@@ -24,7 +24,7 @@ def _ask_git(root: Path) -> str:
     command = ["git", "--no-optional-locks", "status", "--porcelain=v2", "--branch", "--untracked-files=no"]
     try:
         status = subprocess.run(command, cwd=root, capture_output=True, timeout=30, check=True).stdout
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return UNKNOWN
     head = re.search(rb"(?m)^# branch\.oid (\w+)$", status)
     changed = any(not line.startswith(b"#") for line in status.splitlines())

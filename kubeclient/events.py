@@ -16,7 +16,7 @@ import uuid
 from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, ClassVar, Protocol, TypeVar
+from typing import Any, ClassVar, Protocol
 
 from apimachinery import meta
 from apimachinery import objects as o
@@ -30,7 +30,6 @@ from kubeclient.rest import STRATEGIC, ConnectionFailed, RestClient
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 NORMAL = "Normal"
 WARNING = "Warning"
@@ -151,7 +150,7 @@ def remember(cache: OrderedDict[Any, Any], identity: tuple[object, ...], value: 
         cache.popitem(last=False)
 
 
-def forget_oldest(cache: OrderedDict[Any, T], is_needless: Callable[[T], bool]) -> None:
+def forget_oldest[T](cache: OrderedDict[Any, T], is_needless: Callable[[T], bool]) -> None:
     """Drop the oldest values, up to the first that is still needed."""
     while cache and is_needless(next(iter(cache.values()))):
         cache.popitem(last=False)

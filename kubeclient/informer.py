@@ -31,10 +31,10 @@ import random
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Generic
+from typing import Any
 
 from apimachinery import objects
-from apimachinery.objects import AnyObject, ObjectT
+from apimachinery.objects import AnyObject, Object
 from componentbase import tracing
 from componentbase.clock import Clock, RealClock
 from componentbase.tasks import deadline
@@ -57,7 +57,7 @@ def _ignore_change(*_: AnyObject) -> None:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Handler(Generic[ObjectT]):
+class Handler[ObjectT: AnyObject = Object]:
     """Functions to call after a change. They must be quick, because the watch waits for them."""
 
     on_add: Callable[[ObjectT], None]
@@ -77,7 +77,7 @@ class Write:
     deadline: float
 
 
-class Informer(Generic[ObjectT]):
+class Informer[ObjectT: AnyObject = Object]:
     """The copy of one resource: all of it, one namespace, or what the selectors match."""
 
     def __init__(
@@ -230,7 +230,7 @@ class InformerFactory:
         self._tasks: dict[Selection, asyncio.Task[None]] = {}
         self._running_group: asyncio.TaskGroup | None = None  # set during `run`
 
-    def informer(
+    def informer[ObjectT: AnyObject](
         self,
         gvr: GVR[ObjectT],
         *,

@@ -25,11 +25,11 @@ import enum
 import logging
 import math
 from collections.abc import Callable
-from typing import Generic, NamedTuple, cast
+from typing import NamedTuple, cast
 
 from apimachinery import objects
 from apimachinery.errors import StatusError, is_gone, is_not_found
-from apimachinery.objects import Object, ObjectT
+from apimachinery.objects import AnyObject, Object
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
 from kubeclient.decoding import invalid_response
@@ -67,7 +67,7 @@ def _needs_new_list(error: StatusError) -> bool:
     return is_gone(error) or is_too_new or is_not_found(error)
 
 
-class Reflector(Generic[ObjectT]):
+class Reflector[ObjectT: AnyObject = Object]:
     """The only writer of its store. It calls `on_change` after each change that it has made there."""
 
     def __init__(

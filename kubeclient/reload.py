@@ -60,5 +60,5 @@ async def reconnecting(kubeconfig: str, serve: Callable[[], Coroutine[Any, Any, 
 def _usable(path: Path) -> Kubeconfig | None:
     try:
         return load(path)
-    except (KubeconfigError, OSError):
+    except KubeconfigError, OSError:
         return None

@@ -24,7 +24,7 @@ import orjson
 
 from apimachinery import errors, objects
 from apimachinery.errors import StatusError
-from apimachinery.objects import AnyObject, Decoded, ObjectT
+from apimachinery.objects import AnyObject, Object
 from componentbase import tracing, version
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock
@@ -157,7 +157,7 @@ class RestClient:
     # A response has the type of its resource. Some subresources, such as `scale` and `token`, return another
     # kind. Read those through `gvr.untyped`.
 
-    async def get(
+    async def get[ObjectT: AnyObject](
         self,
         gvr: GVR[ObjectT],
         name: str,
@@ -171,7 +171,7 @@ class RestClient:
             return obj
         return cast("ObjectT", decoding.decode_object(obj, namespaced=gvr.namespaced))
 
-    async def list(
+    async def list[Decoded = Object](
         self,
         gvr: GVR,
         namespace: str | None = None,
@@ -191,7 +191,7 @@ class RestClient:
             return cast("Decoded", page)
         return cast("Decoded", decoding.decode_list(page, namespaced=gvr.namespaced))
 
-    async def create(
+    async def create[ObjectT: AnyObject](
         self,
         gvr: GVR[ObjectT],
         obj: AnyObject,
@@ -207,7 +207,7 @@ class RestClient:
             raise ValueError(f"creating {gvr.qualified} needs a namespace")
         return await self._call("POST", gvr.path(namespace, name, subresource), params, obj)
 
-    async def update(
+    async def update[ObjectT: AnyObject](
         self,
         gvr: GVR[ObjectT],
         obj: AnyObject,
@@ -223,11 +223,13 @@ class RestClient:
         path = gvr.path(metadata.get("namespace"), metadata["name"], subresource)
         return await self._call("PUT", path, params, obj)
 
-    async def update_status(self, gvr: GVR[ObjectT], obj: AnyObject, status: AnyObject) -> ObjectT:
+    async def update_status[ObjectT: AnyObject](
+        self, gvr: GVR[ObjectT], obj: AnyObject, status: AnyObject
+    ) -> ObjectT:
         """Replace the status of the version of `obj` that was read."""
         return await self.update(gvr, objects.with_status(obj, status), subresource="status")
 
-    async def patch(
+    async def patch[ObjectT: AnyObject](
         self,
         gvr: GVR[ObjectT],
         name: str,
@@ -277,7 +279,7 @@ class RestClient:
         field_selector: str | None = None,
         timeout_seconds: int | None = None,
         bookmarks: bool = True,
-    ) -> AsyncGenerator[WatchEvent, None]:
+    ) -> AsyncGenerator[WatchEvent]:
         """Changes after `resource_version`, until the server closes the watch (by default in 5 to 10 min).
 
         Raises StatusError for an ERROR event (410 when the version is compacted), and ConnectionFailed when
@@ -323,7 +325,7 @@ class RestClient:
 
     # -- one request -----------------------------------------------------------------------------------------
 
-    async def _call(
+    async def _call[Decoded = Object](
         self,
         method: str,
         path: str,

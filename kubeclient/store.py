@@ -19,15 +19,15 @@ from __future__ import annotations
 import logging
 import os
 from collections.abc import Callable, Iterable, Iterator
-from typing import Generic, NamedTuple
+from typing import NamedTuple
 
 import orjson
 
 from apimachinery import objects
-from apimachinery.objects import ObjectT
+from apimachinery.objects import AnyObject, Object
 
 _List = list  # inside Store, the name `list` is the method
-IndexFunc = Callable[[ObjectT], Iterable[str]]
+type IndexFunc[ObjectT = Object] = Callable[[ObjectT], Iterable[str]]
 
 log = logging.getLogger(__name__)
 
@@ -38,14 +38,14 @@ class CacheMutatedError(Exception):
     """A reader changed an object of the cache. That is a bug of the reader, not of the cache."""
 
 
-class Change(NamedTuple, Generic[ObjectT]):
+class Change[ObjectT: AnyObject = Object](NamedTuple):
     """One change of a store: `old` is None for an addition, `new` is None for a deletion."""
 
     old: ObjectT | None
     new: ObjectT | None
 
 
-class Store(Generic[ObjectT]):
+class Store[ObjectT: AnyObject = Object]:
     """Objects by key, which is `namespace/name`, or `name` for a cluster-scoped object."""
 
     def __init__(self) -> None:
@@ -161,7 +161,7 @@ class Store(Generic[ObjectT]):
             )
 
 
-class _Index(Generic[ObjectT]):
+class _Index[ObjectT: AnyObject = Object]:
     """The keys of the objects, filed under each value that the index function gives for them."""
 
     def __init__(self, values_of: IndexFunc[ObjectT]) -> None:

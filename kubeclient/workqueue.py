@@ -27,14 +27,11 @@ import itertools
 import math
 from collections import deque
 from collections.abc import Callable, Hashable
-from typing import Generic, TypeVar
 
 from componentbase import tracing
 from componentbase.clock import RealClock, Timer, TimerClock
 from kubeclient.queuemetrics import QueueMetrics
 from kubeclient.ratelimit import TokenBucket
-
-Key = TypeVar("Key", bound=Hashable)
 
 # The delays after failures, as in client-go's `DefaultTypedControllerRateLimiter`.
 BASE_DELAY = 0.005
@@ -57,7 +54,7 @@ class _State(enum.Enum):
     PROCESSING_AND_DIRTY = enum.auto()
 
 
-class WorkQueue(Generic[Key]):
+class WorkQueue[Key: Hashable]:
     """Hands keys to workers, and never one key to two of them at once.
 
     It has no lock, so it must be used only on the event loop.
@@ -190,7 +187,7 @@ class WorkQueue(Generic[Key]):
                 return
 
 
-class _DelayedKeys(Generic[Key]):
+class _DelayedKeys[Key: Hashable]:
     """Keys that wait for a time, with one timer for the earliest of them (`delaying_queue.go`)."""
 
     def __init__(self, clock: TimerClock, *, on_due: Callable[[Key], None]) -> None:
@@ -253,7 +250,7 @@ class _DelayedKeys(Generic[Key]):
         return self._clock.now() - self._clock.monotonic()
 
 
-class FailureLimiter(Generic[Key]):
+class FailureLimiter[Key: Hashable]:
     """The delay before a failed key is tried again. It is the longer of two. Pure.
 
     The key's own delay doubles with each failure, so that one broken object costs little. A rate for all keys

@@ -97,7 +97,7 @@ def _nft_rule(text: str) -> Terms:
     for field, addresses in _ADDRESS_MATCH.findall(text):
         try:
             networks = ipaddress.collapse_addresses(_networks(addresses))
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             return frozenset([text])  # we write no such rule
         terms.update(f"{field}{network}" for network in networks)
     return frozenset(terms)

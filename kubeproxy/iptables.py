@@ -171,7 +171,7 @@ def is_usable() -> bool:
     argv = ["iptables-restore", *_WAIT, "--noflush", "--test"]
     try:
         subprocess.run(argv, input=text.encode(), capture_output=True, timeout=COMMAND_TIMEOUT, check=True)
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return False
     return True
 

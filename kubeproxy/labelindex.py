@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Generic, TypeVar
 
 from apimachinery import api
 from apimachinery.selectors import label_selector_from
 
-T = TypeVar("T")
 
-
-class LabelIndex(Generic[T]):
+class LabelIndex[T]:
     """An index of objects by their labels. `labels_of` returns the labels of an object."""
 
     def __init__(self, objects: Iterable[T], labels_of: Callable[[T], Mapping[str, str]]) -> None:

@@ -118,7 +118,7 @@ class Nft:
         status, output, _ = await capture("nft", "--json", "--terse", "list", "table", *self._table.split())
         try:
             return None if status else inventory(output)
-        except (ValueError, KeyError):
+        except ValueError, KeyError:
             return None
 
     async def keys_of(self, name: str) -> list[str]:

@@ -150,7 +150,7 @@ class PolicyAgent:
                         if error.code != 403:
                             raise
                         missing.append(resource.qualified)
-            except (StatusError, ConnectionFailed, TimeoutError, OSError):
+            except StatusError, ConnectionFailed, TimeoutError, OSError:
                 await self._pause(backoff.next())
                 continue
             if not missing:

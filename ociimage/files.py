@@ -67,7 +67,7 @@ class Tar:
         member = self._members.get(_plain(name))
         try:
             file = self._tar.extractfile(member) if member is not None else None
-        except (KeyError, RecursionError):  # a link to a missing file, or to itself
+        except KeyError, RecursionError:  # a link to a missing file, or to itself
             file = None
         if file is None:
             raise BadImage(f"{name!r} is missing: the archive is truncated or damaged")

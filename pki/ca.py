@@ -59,7 +59,7 @@ def in_traditional_form(pem: bytes) -> bytes:
         return pem
     try:
         key = serialization.load_pem_private_key(pem, password=None)
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         return pem
     return key_pem(key) if isinstance(key, ec.EllipticCurvePrivateKey) else pem
 

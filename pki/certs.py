@@ -77,7 +77,7 @@ def chain_flaw(certificate: x509.Certificate, issuer: x509.Certificate) -> str |
     """The reason why `issuer` has not issued `certificate` (RFC 5280 section 6.1.3), or None."""
     try:
         certificate.verify_directly_issued_by(issuer)
-    except (ValueError, TypeError, InvalidSignature):
+    except ValueError, TypeError, InvalidSignature:
         return f"is not signed by {issuer.subject.rfc4514_string()}"
     return None
 

@@ -56,6 +56,6 @@ def parse_key(pem: bytes) -> SigningKey | None:
     """
     try:
         key = serialization.load_pem_private_key(pem, password=None)
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         return None
     return key if isinstance(key, SigningKey) else None

@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 
 from apimachinery.api import Namespace, Node, Pod
-from apimachinery.objects import ObjectT
+from apimachinery.objects import AnyObject
 from componentbase import commonflags, features, tasks, tracingflags, wellknown
 from componentbase import log as logs
 from componentbase.flags import Flags, Values
@@ -237,7 +237,7 @@ def _watch_workloads(factory: InformerFactory, workloads: Workloads) -> None:
         _follow(factory.informer(gvr), on_set, partial(workloads.remove_owner, gvr.kind))
 
 
-def _follow(
+def _follow[ObjectT: AnyObject](
     informer: Informer[ObjectT], on_set: Callable[[ObjectT], None], on_delete: Callable[[ObjectT], None]
 ) -> None:
     """Handle additions and updates with one function, which needs only the new object."""

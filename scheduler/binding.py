@@ -24,7 +24,7 @@ import asyncio
 import contextlib
 import enum
 from collections.abc import Awaitable, Callable, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 from apimachinery import errors
 from apimachinery.api import Binding
@@ -38,8 +38,6 @@ from scheduler.framework import Plugin, PluginError, Profile
 from scheduler.metrics import Status, Stopwatch
 from scheduler.podinfo import PodInfo
 from scheduler.report import Reporter
-
-T = TypeVar("T")
 
 BIND_TIMEOUT = 30.0
 # Enough for etcd to combine the fsyncs of several bindings; more would only wait in the apiserver.
@@ -322,7 +320,7 @@ class BindingCycle:
         self._stopwatch.finish("Bind", Status.ERROR)
         raise BindingFailed(FailureCause.ERROR, "no Bind plugin took the pod")
 
-    async def _await_plugin(self, point: str, plugin: Plugin, call: Awaitable[T]) -> T:
+    async def _await_plugin[T](self, point: str, plugin: Plugin, call: Awaitable[T]) -> T:
         """Await a plugin's call, and turn the expected errors into BindingFailed with upstream's text."""
         try:
             return await call

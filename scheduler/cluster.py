@@ -35,7 +35,7 @@ from apimachinery.api import (
     StorageClass,
     VolumeAttachment,
 )
-from apimachinery.objects import ObjectT
+from apimachinery.objects import AnyObject
 from scheduler.budgets import compile_budget
 from scheduler.columns import Columns
 from scheduler.framework import NOTHING, ClusterEvent
@@ -300,7 +300,9 @@ class Cluster:
     # -- storage, for the volume plugins ---------------------------------------------------------------------
     # A change is announced if it can let a pod fit, or end the wait of a binding cycle.
 
-    def _store_and_announce(self, kind: str, stored: dict[str, ObjectT], obj: ObjectT) -> None:
+    def _store_and_announce[ObjectT: AnyObject](
+        self, kind: str, stored: dict[str, ObjectT], obj: ObjectT
+    ) -> None:
         """Keep an object that the volume plugins read as it is."""
         key = objects.key(obj)
         cause = _cause_of_write(kind, key, stored)

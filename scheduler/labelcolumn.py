@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 import numpy as np
 from numpy.typing import NDArray
 
 Mask = NDArray[np.bool_]
 Ids = NDArray[np.int32]
 ABSENT = 0
-Value = TypeVar("Value")
 
 
-def intern(value: Value, values: list[Value], known: dict[Value, int], column: Ids) -> int:
+def intern[Value](value: Value, values: list[Value], known: dict[Value, int], column: Ids) -> int:
     """The id of a value: its index in `values`, and its entry in `known`. `column` has the id of each row.
 
     Each node brings new values, such as its host name. So a long table reuses an id that no row has.

@@ -26,7 +26,6 @@ import itertools
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Generic, TypeVar
 
 from scheduler.framework import ANY_EVENT, NOTHING, ClusterEvent
 from scheduler.plugins.priority_sort import PrioritySort
@@ -35,7 +34,6 @@ from scheduler.podinfo import PodInfo
 
 Gate = Callable[[PodInfo], str | None]
 SortKey = Callable[[PodInfo, float], tuple[float, ...]]
-Rank = TypeVar("Rank", float, tuple[float, ...])
 
 # All in seconds.
 INITIAL_BACKOFF = 1.0
@@ -83,7 +81,7 @@ class QueuedPod:
     wakes_on: ClusterEvent = NOTHING
 
 
-class _PodHeap(Generic[Rank]):
+class _PodHeap[Rank: (float, tuple[float, ...])]:
     """A heap of the pods in one part of the queue, lowest rank first. Equal ranks keep their arrival order.
 
     Removing a pod from the middle of a heap is slow, so its entry stays and is dropped when it reaches the

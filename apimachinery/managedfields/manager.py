@@ -372,7 +372,7 @@ def _not_excused(write: Write, live: Object, lost: Conflicts) -> Conflicts:
     try:
         applied = orjson.loads(text)
         own = walk.fields_of(write.kind, applied)
-    except (ValueError, typecheck.Untypable):
+    except ValueError, typecheck.Untypable:
         return lost
     if not isinstance(applied, dict) or applied.get("apiVersion") != write.api_version:
         return lost

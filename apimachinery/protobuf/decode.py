@@ -155,7 +155,7 @@ def _embedded_json(raw: Raw) -> Any:
     data = _bytes(dict(wire.fields(_bytes(raw))).get(1, b""))
     try:
         return json.loads(data) if data else None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise Malformed("embedded JSON cannot be decoded") from None
 
 

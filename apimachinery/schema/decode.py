@@ -392,7 +392,7 @@ def _time(layout: str, precision: str) -> Decoder:
             if found[2] == "Z" and (exact or not size):
                 return value
             return moment.astimezone(datetime.UTC).replace(tzinfo=None).isoformat(timespec=precision) + "Z"
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             rest, part = value, "2006"
             if found and exact and size != 7:
                 rest, part = (value[19:], ".000000") if size < 7 else (value[26:], "Z07:00")
@@ -409,7 +409,7 @@ def _bytes(value: Any, path: Path, unknown: list[Path]) -> Any:
         raise _WrongType(_sort(value), "[]uint8")
     try:
         data = binascii.a2b_base64(value.encode().replace(b"\n", b"").replace(b"\r", b""), strict_mode=True)
-    except (ValueError, UnicodeEncodeError):
+    except ValueError, UnicodeEncodeError:
         raise Mismatch(f"illegal base64 data at input byte {_first_bad(value)}") from None
     return binascii.b2a_base64(data, newline=False).decode()
 

@@ -23,14 +23,14 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
-from typing import Any, TypeAlias
+from typing import Any
 
 from apimachinery import codec
 from apimachinery.errors import StatusError
 from apimachinery.schema import table
 from apimachinery.schema.decode import Mismatch, Path, decode_value, render
 
-Schema: TypeAlias = "str | Sequence[Schema] | Mapping[str, Schema] | MapOf | Pointer | BooleanOr"
+type Schema = str | Sequence[Schema] | Mapping[str, Schema] | MapOf | Pointer | BooleanOr
 
 META = "io.k8s.apimachinery.pkg.apis.meta.v1."
 TYPE_META: Mapping[str, Schema] = {"apiVersion": "string", "kind": "string"}

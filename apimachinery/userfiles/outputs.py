@@ -82,7 +82,7 @@ def tar_with(*patterns: str) -> Callable[[BinaryIO], bool]:
         try:
             with tarfile.open(fileobj=file) as tar:
                 names = [name.removeprefix("./") for name in tar.getnames()]
-        except (tarfile.TarError, EOFError, zlib.error):
+        except tarfile.TarError, EOFError, zlib.error:
             return False
         return all(fnmatch.filter(names, pattern) for pattern in patterns)
 

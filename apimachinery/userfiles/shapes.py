@@ -76,7 +76,7 @@ class Parsed:
             raise wrong(node, where, self.title)
         try:
             return self.parse(node.text.strip())
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             raise wrong(node, where, self.title, "{value} is not {title}") from None
 
 

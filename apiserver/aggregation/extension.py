@@ -14,7 +14,6 @@ import logging
 import ssl
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TypeVar
 
 from apimachinery.objects import Object
 from apiserver.aggregation import documents, openapi
@@ -27,7 +26,6 @@ from kubeclient.http1.message import Response
 
 logger = logging.getLogger("apiserver.aggregation")
 
-T = TypeVar("T")
 Endpoints = tuple[Address, ...] | str  # or why there are none
 
 
@@ -116,7 +114,7 @@ class Extension:
             part = known.openapi_v2  # its encoding is cached by identity
         self.documents = replace(known, openapi_v3=url, openapi_v2=part)
 
-    async def _fetch_optional(self, path: str, decode: Callable[[bytes, GroupVersion], T], last: T) -> T:
+    async def _fetch_optional[T](self, path: str, decode: Callable[[bytes, GroupVersion], T], last: T) -> T:
         try:
             response = await self.remote.fetch(path)
             return await self._decode(decode, response.content) if response.status == 200 else last
@@ -124,7 +122,7 @@ class Extension:
             logger.warning("APIService %s: %s: %s", self.name, path, error)
             return last
 
-    async def _decode(self, decode: Callable[[bytes, GroupVersion], T], body: bytes) -> T:
+    async def _decode[T](self, decode: Callable[[bytes, GroupVersion], T], body: bytes) -> T:
         """A document can have megabytes."""
         return await asyncio.to_thread(decode, body, self.remote.group_version)
 

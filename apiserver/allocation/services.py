@@ -116,7 +116,7 @@ class Bitmap:
                 else:
                     await self._store.create(self._key, value)
                 return
-            except (KeyExists, RevisionMismatch):
+            except KeyExists, RevisionMismatch:
                 await asyncio.sleep(random.random() * 0.002 * min(attempt + 1, 10))
         raise errors.service_unavailable(f"could not allocate from {self._shown}: too much contention")
 
@@ -162,7 +162,7 @@ async def _quietly(work: Any) -> None:
     """Ignore errors when values are freed. `repair` frees them later."""
     try:
         await work
-    except (StorageError, errors.StatusError):
+    except StorageError, errors.StatusError:
         return
 
 

@@ -94,5 +94,5 @@ def seconds_fresh(headers: Mapping[str, str], now: float) -> float:
             return int(found[1])
     try:
         return email.utils.parsedate_to_datetime(headers.get("expires", "")).timestamp() - now
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return 0

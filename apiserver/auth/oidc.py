@@ -123,7 +123,7 @@ def _unverified_claims(token: str) -> Object:
         payload = jwt.api_jws.decode(token, options={"verify_signature": False})
         responses.decode(payload, _STANDARD_CLAIMS)
         claims: Object = responses.decode(payload, MapOf("raw"))
-    except (jwt.InvalidTokenError, Malformed, RecursionError):
+    except jwt.InvalidTokenError, Malformed, RecursionError:
         return {}
     return claims
 

@@ -9,12 +9,9 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable
 from contextvars import ContextVar
-from typing import Any, Generic, TypeVar, TypeVarTuple
+from typing import Any
 
 from apimachinery import errors
-
-T = TypeVar("T")
-Ts = TypeVarTuple("Ts")
 
 MOST = 100  # requests to other servers for one request
 
@@ -29,7 +26,7 @@ class Pending(Exception):
         self.wait = wait
 
 
-class SingleFlight(Generic[T]):
+class SingleFlight[T]:
     """Lets concurrent requests share one call to another server.
 
     The first request makes the call in its own task. If it is cancelled, the next one takes over.
@@ -57,7 +54,7 @@ def own_responses() -> dict[Hashable, Any]:
     return _responses.get({})
 
 
-async def decided(decide: Callable[[*Ts], T], *arguments: *Ts) -> T:
+async def decided[*Ts, T](decide: Callable[[*Ts], T], *arguments: *Ts) -> T:
     """The result of `decide`, which is repeated after each wait for another server."""
     try:
         return decide(*arguments)
@@ -70,7 +67,7 @@ async def decided(decide: Callable[[*Ts], T], *arguments: *Ts) -> T:
     return await _repeat(wait, attempt)
 
 
-async def settled(decide: Callable[[*Ts], Awaitable[T]], *arguments: *Ts) -> T:
+async def settled[*Ts, T](decide: Callable[[*Ts], Awaitable[T]], *arguments: *Ts) -> T:
     """Like `decided`, for a request that is handled in several steps."""
     try:
         return await decide(*arguments)
@@ -79,7 +76,7 @@ async def settled(decide: Callable[[*Ts], Awaitable[T]], *arguments: *Ts) -> T:
     return await _repeat(wait, decide, *arguments)
 
 
-async def _repeat(
+async def _repeat[*Ts, T](
     wait: Callable[[], Awaitable[None]], decide: Callable[[*Ts], Awaitable[T]], *arguments: *Ts
 ) -> T:
     """Wait and decide again, until the decision needs no further response."""

@@ -4,17 +4,14 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Awaitable, Callable, Hashable
-from typing import Generic, TypeVar
 
 from apiserver.auth.pending import Pending, own_responses
-
-T = TypeVar("T")
 
 MAX_ENTRIES = 4096
 NOT_CACHED = 0.0  # the TTL of a failed call: the next request tries again
 
 
-class ReviewCache(Generic[T]):
+class ReviewCache[T]:
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
         self._entries: dict[bytes, tuple[float, T]] = {}

@@ -88,7 +88,7 @@ def load_public_keys(path: str) -> list[PublicKey]:
 def load_private_key(path: str) -> PrivateKey:
     try:
         key = serialization.load_pem_private_key(Path(path).read_bytes(), None)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise UnusableKey(f"{path}: data does not contain a valid RSA or ECDSA private key") from None
     if not isinstance(key, ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey):
         raise UnusableKey(f"{path}: only RSA and ECDSA keys are supported")
@@ -314,7 +314,7 @@ class Verifier:
                     leeway=LEEWAY,
                     options={"require": ["exp", "iss", "sub"]},
                 )
-            except (jwt.InvalidSignatureError, jwt.InvalidAlgorithmError):
+            except jwt.InvalidSignatureError, jwt.InvalidAlgorithmError:
                 cause = f"invalid signature: {OTHER_KEY}"
                 continue
             except jwt.ImmatureSignatureError:  # the clock of the server that has issued it is ahead of ours

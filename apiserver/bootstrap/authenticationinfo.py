@@ -79,7 +79,7 @@ def _join_bundles(earlier: str, own: str, now: float) -> str:
             for bundle in (earlier, own)
             for certificate in x509.load_pem_x509_certificates(bundle.encode())
         ]
-    except (ValueError, x509.InvalidVersion):
+    except ValueError, x509.InvalidVersion:
         return own
     valid = [each for each in certificates if each.not_valid_after_utc.timestamp() > now - EXPIRED_SECONDS]
     return b"".join(map(certificate_pem, dict.fromkeys(valid))).decode()

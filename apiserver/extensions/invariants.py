@@ -108,7 +108,7 @@ def _envelope(schema: Schema, path: str, level: str) -> Iterator[Cause]:
 
 def _is_either(schema: Schema) -> bool:
     given = schema.get("anyOf") or ()
-    return len(given) == 2 and all(map(_has_only, given, _EITHER))
+    return len(given) == 2 and all(map(_has_only, given, _EITHER, strict=True))
 
 
 def _first_is_either(schema: Schema) -> bool:

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TypeVar
 
 from apimachinery import objects
 from apimachinery.kinds.common import restore
@@ -23,7 +22,6 @@ from apimachinery.scheme import Strategy
 from apiserver.kinds import autoscaling, autoscalingannotations
 from apiserver.kinds.autoscalingannotations import DEFINITION, FIELDS, PREFIX, Side
 
-_Result = TypeVar("_Result")
 _IN_BOTH_VERSIONS = {
     "spec": ("maxReplicas", "minReplicas", "scaleTargetRef"),
     "status": ("currentReplicas", "desiredReplicas", "lastScaleTime", "observedGeneration"),
@@ -82,7 +80,7 @@ def to_v2(scaler: Object) -> Object:
     return complete(DEFINITION, converted)
 
 
-def _reading_v2(step: Callable[..., _Result]) -> Callable[..., _Result]:
+def _reading_v2[Result](step: Callable[..., Result]) -> Callable[..., Result]:
     """A step of v2 that only reads, for objects of v1."""
     return lambda *scalers: step(*map(to_v2, scalers))
 

@@ -144,7 +144,7 @@ def _validate_secret(secret: Object) -> Iterator[Cause]:
 def _is_json(encoded: str) -> bool:
     try:
         return isinstance(orjson.loads(base64.b64decode(encoded)), dict)
-    except (binascii.Error, orjson.JSONDecodeError):
+    except binascii.Error, orjson.JSONDecodeError:
         return False
 
 

@@ -99,7 +99,7 @@ def _time_zone(zone: str, path: str) -> Iterator[Cause]:
 def _known_zone(zone: str) -> bool:
     try:
         zoneinfo.ZoneInfo(zone)
-    except (zoneinfo.ZoneInfoNotFoundError, ValueError, OSError):
+    except zoneinfo.ZoneInfoNotFoundError, ValueError, OSError:
         return False
     return True
 

@@ -35,7 +35,7 @@ def _validate(policy: Object) -> Iterator[Cause]:
 
 def _revalidate(new: Object, old: Object) -> Iterator[Cause]:
     """CIDR ranges that are already stored are accepted unchanged."""
-    known = set()
+    known: set[Any] = set()
     for direction, peers in DIRECTIONS:
         for rule in spec_of(old).get(direction) or ():
             for peer in rule.get(peers) or ():

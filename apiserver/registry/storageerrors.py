@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import ParamSpec, TypeVar
 
 from apimachinery import errors
 from apimachinery.errors import StatusError
@@ -21,16 +20,15 @@ from apiserver.storage.interface import (
     WriteOutcomeUnknown,
 )
 
-P = ParamSpec("P")
-T = TypeVar("T")
-
 MODIFIED = "the object has been modified; please apply your changes to the latest version and try again"
 # kube-apiserver meets the same limit of gRPC before it sends. Users search for its words.
 _TOO_LARGE_TO_RECEIVE = "grpc: received message larger than max"
 _TOO_LARGE_TO_SEND = "rpc error: code = ResourceExhausted desc = trying to send message larger than max"
 
 
-async def until_deadline(read: Callable[P, Awaitable[T]], *arguments: P.args, **options: P.kwargs) -> T:
+async def until_deadline[**P, T](
+    read: Callable[P, Awaitable[T]], *arguments: P.args, **options: P.kwargs
+) -> T:
     """Repeat a read of a slow etcd until the request's deadline. Each attempt waits for some seconds."""
     while True:
         try:

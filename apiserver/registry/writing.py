@@ -22,7 +22,6 @@ import contextlib
 import time
 from collections.abc import Awaitable, Callable
 from random import Random
-from typing import TypeVar
 
 from apimachinery import errors
 from apimachinery.api import ObjectMeta
@@ -45,8 +44,6 @@ from apiserver.storage.interface import (
     Stored,
     WriteOutcomeUnknown,
 )
-
-T = TypeVar("T")
 
 RETRY_SECONDS = 34.0  # upstream's limit for a write. The request's own deadline may come first
 FIRST_BACKOFF_SECONDS = 0.004
@@ -84,7 +81,7 @@ class Storage:
         self._event_ttl = event_ttl
         self._traces = traces
 
-    async def guaranteed_update(self, call: Call, attempt: Callable[[Object | None], Awaitable[T]]) -> T:
+    async def guaranteed_update[T](self, call: Call, attempt: Callable[[Object | None], Awaitable[T]]) -> T:
         """Run `attempt` with the stored object, or with None, until no other writer comes in between.
 
         It ends with one of the writes below, and must not change its argument. Raises only StatusError.
@@ -108,7 +105,7 @@ class Storage:
         except StorageError as error:
             raise storageerrors.as_status(error, call.kind, call.name) from error
 
-    async def _retry(
+    async def _retry[T](
         self, call: Call, attempt: Callable[[Object | None], Awaitable[T]], current: Stored | None
     ) -> T:
         """The attempts that start from etcd's state. Raises 504 if they all lose."""
@@ -118,7 +115,7 @@ class Storage:
             old = await decode_converted(call.kind, current.value, current.revision) if current else None
             try:
                 return await attempt(old)
-            except (RevisionMismatch, KeyExists):
+            except RevisionMismatch, KeyExists:
                 # Only one of many writers can win. Without a random pause, the others would meet again.
                 await asyncio.sleep(self._rng.uniform(0, backoff))
             backoff = min(2 * backoff, MAX_BACKOFF_SECONDS)
@@ -239,7 +236,7 @@ class Storage:
         return stored
 
 
-async def _note_outcome(call: Call, write: Awaitable[T]) -> T:
+async def _note_outcome[T](call: Call, write: Awaitable[T]) -> T:
     """Run a write of etcd, and keep `call.may_be_stored` true to it, even if the request is cancelled."""
     call.may_be_stored = True
     try:

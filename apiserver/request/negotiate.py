@@ -19,14 +19,13 @@ import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import lru_cache, partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from apimachinery import codec, errors
 from apimachinery.objects import Object
 from apiserver.request import protobuf
 from apiserver.request.message import JSON, Request
 
-T = TypeVar("T")
 Duplicates = tuple[str, ...]
 """The keys that a body has twice. A dict cannot show them, but strict validation must refuse them."""
 
@@ -173,7 +172,7 @@ def parse_body(body: bytes, content_type: str, *, find_duplicates: bool = False)
     )
 
 
-async def run_in_thread_if_long(yaml_work: Callable[[], T], text: bytes) -> T:
+async def run_in_thread_if_long[T](yaml_work: Callable[[], T], text: bytes) -> T:
     """Read or write YAML, which is slow. On the event loop, a long text would stall all other requests."""
     if len(text) > LONG_YAML:
         return await asyncio.to_thread(yaml_work)

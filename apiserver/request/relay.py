@@ -114,7 +114,7 @@ async def _join(client: RawStream, server: RawStream) -> None:
             watching.cancel()
     except* _Gone:
         server.abort()
-    except* (OSError, _Over):
+    except* OSError, _Over:
         pass
     finally:
         client.close()

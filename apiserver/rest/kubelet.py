@@ -43,7 +43,7 @@ async def _resolve(host: str, seconds: float) -> list[str]:
     try:
         async with asyncio.timeout(seconds):
             found = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return []
     return [str(entry[4][0]) for entry in found]
 

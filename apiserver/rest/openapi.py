@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from functools import cached_property, partial
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import orjson
 
@@ -26,7 +26,6 @@ from apiserver.rest.discovery import Elsewhere, Extra, Nowhere, etag_of
 from componentbase import features
 from componentbase.version import GIT_VERSION
 
-T = TypeVar("T")
 GroupVersion = tuple[str, str]
 Document = tuple[bytes, str]
 """The bytes of a document, and their hash."""
@@ -37,7 +36,7 @@ EVICTION, TOKEN_REQUEST = "io.k8s.api.policy.v1.Eviction", "io.k8s.api.authentic
 INFO = {"title": "Kubernetes", "version": GIT_VERSION}
 
 
-class _Cache(Generic[T]):
+class _Cache[T]:
     """Results by key. One is made again if its sources are no longer the same objects."""
 
     def __init__(self) -> None:
@@ -119,7 +118,7 @@ class OpenApi:
         others = [known.openapi_v2 for known in self.elsewhere.versions().values()]
         return await self._build_in_thread(lambda: _joined(self._parts(kinds, others), protobuf=protobuf))
 
-    async def _build_in_thread(self, make: Callable[[], T]) -> T:
+    async def _build_in_thread[T](self, make: Callable[[], T]) -> T:
         async with self._making:
             return await asyncio.to_thread(make)
 

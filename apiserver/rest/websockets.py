@@ -7,6 +7,7 @@ empty message; then come its bytes, in the subprotocol `base64.binary.k8s.io` as
 from __future__ import annotations
 
 import base64
+import contextlib
 from collections.abc import AsyncIterator, Callable
 from typing import TYPE_CHECKING
 
@@ -66,10 +67,8 @@ async def _send_all(socket: WebSocket, messages: Messages) -> None:
         async for message in messages:
             await socket.send(message)
 
-    try:
+    with contextlib.suppress(OSError):  # also inside an exception group
         await until_one_returns(send(), until_gone())
-    except* OSError:
-        pass
 
 
 def wanted(request: Request) -> Upgrade | None:

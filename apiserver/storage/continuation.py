@@ -32,7 +32,7 @@ def decode(text: str) -> Continuation:
     try:
         body = orjson.loads(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)))
         version, revision, start = body["v"], body["rv"], body["start"]
-    except (binascii.Error, ValueError, KeyError, TypeError):
+    except binascii.Error, ValueError, KeyError, TypeError:
         raise errors.bad_request("continue key is not valid: encoding is not valid") from None
     if version != VERSION or not isinstance(revision, int) or not isinstance(start, str) or not start:
         raise errors.bad_request("continue key is not valid: unrecognized version or empty start")

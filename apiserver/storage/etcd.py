@@ -23,7 +23,7 @@ import contextlib
 import posixpath
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from apiserver.storage.interface import (
     PREFIX,
@@ -45,8 +45,6 @@ from apiserver.storage.interface import (
 from apiserver.storage.transform import Transformer
 from etcdlite import client as etcd
 from etcdlite.pb import kv_pb2, rpc_pb2
-
-T = TypeVar("T")
 
 WRITE_SECONDS = 7.0  # as long as etcd itself waits for a commit, which is enough to elect a new leader
 STATUS_SECONDS = 3.0
@@ -131,7 +129,7 @@ class EtcdStore:
         revision = revision or int(response.header.revision)
         return Page(items, revision, int(response.count), response.header.cluster_id)
 
-    async def watch(self, start: int) -> AsyncGenerator[Batch, None]:
+    async def watch(self, start: int) -> AsyncGenerator[Batch]:
         """The changes of all keys, also of those outside /registry/.
 
         So every revision of etcd arrives as an event, and the cache reaches any revision that a read waits
@@ -318,7 +316,7 @@ def _key_after_prefix(prefix: bytes) -> bytes:
     return prefix[:-1] + bytes([prefix[-1] + 1])
 
 
-async def _await_etcd(request: Awaitable[T]) -> T:
+async def _await_etcd[T](request: Awaitable[T]) -> T:
     """The response to a request, whose time the client limits. Raises StorageError."""
     try:
         return await request

@@ -148,7 +148,7 @@ class Store(Protocol):
     async def delete(self, key: str, expected: int) -> int:
         """Delete a key that is still at revision `expected`. Returns the revision of the deletion."""
 
-    def watch(self, start: int) -> AsyncGenerator[Batch, None]:
+    def watch(self, start: int) -> AsyncGenerator[Batch]:
         """All changes from revision `start` on, in order, without end. Raises Compacted.
 
         Each connection to a member begins with a batch without changes.

@@ -129,7 +129,7 @@ class Transformer:
             return True
         try:
             self.writer.open(value[len(self.writer.prefix) :], key.encode())
-        except (ValueError, InvalidTag):
+        except ValueError, InvalidTag:
             return True  # an older key has the same name
         return False
 

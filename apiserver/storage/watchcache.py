@@ -31,15 +31,13 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import orjson
 from sortedcontainers import SortedDict
 
 from apimachinery.objects import Object
 from componentbase.orderedset import OrderedSet
-
-T = TypeVar("T")
 
 LOG_CAPACITY = 4096
 """The number of events that a busy log keeps at least. It holds at most twice as many."""
@@ -299,7 +297,7 @@ class Follower:
         return events
 
 
-class Derived(Generic[T]):
+class Derived[T]:
     """A value for each entry, such as its parsed rules. It is computed again only if its entry changes."""
 
     def __init__(self, cache: ResourceCache, derive: Callable[[Entry], T]) -> None:

@@ -59,7 +59,7 @@ class Daemon:
                 connection.sock = self.tls.wrap_socket(self.dial()) if self.tls else self.dial()
                 connection.request("GET", "/metrics")
                 found = TASKS.search(connection.getresponse().read().decode(errors="replace"))
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return None
         return int(found[1]) if found else None
 

@@ -11,7 +11,7 @@ from kubeclient.rest import RestClient, WatchEvent
 
 async def follow(
     client: RestClient, gvr: GVR, namespace: str, since: str, field_selector: str | None = None
-) -> AsyncGenerator[WatchEvent, None]:
+) -> AsyncGenerator[WatchEvent]:
     """Every change after the version `since`, without bookmarks. It never ends: the caller sets a deadline.
 
     In a burst, kube-apiserver closes a watch that is a few events behind, without an error.

@@ -13,7 +13,6 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Awaitable
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from apimachinery import errors
 from apimachinery import objects as o
@@ -21,8 +20,6 @@ from apimachinery.objects import Object
 from bench.scheduling import binding
 from kubeclient.resources import LEASES, NODES, PODS
 from kubeclient.rest import STRATEGIC, ConnectionFailed, RestClient, StatusError
-
-T = TypeVar("T")
 
 RENEWAL, REPORT = 10.0, 300.0  # seconds between renewals of the lease, and between reports of the status
 LEASE_SPACE = "kube-node-lease"
@@ -36,7 +33,7 @@ class Timings:
     seconds: defaultdict[str, list[float]] = field(default_factory=lambda: defaultdict(list))
     failures: Counter[str] = field(default_factory=Counter)
 
-    async def of(self, kind: str, call: Awaitable[T]) -> T | None:
+    async def of[T](self, kind: str, call: Awaitable[T]) -> T | None:
         """The result of a call. None if it fails."""
         began, result = time.perf_counter(), None
         try:

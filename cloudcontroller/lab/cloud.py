@@ -34,7 +34,7 @@ async def probe(check: Check) -> bool:
             client.stream("GET", url) as response,
         ):
             return response.status_code == 200
-    except (httpx.HTTPError, httpx.InvalidURL, OSError):
+    except httpx.HTTPError, httpx.InvalidURL, OSError:
         return False
 
 

@@ -33,7 +33,7 @@ def _holds(read: Callable[..., Any]) -> Callable[..., bool]:
     def run(*given: Any) -> bool:
         try:
             read(*given)
-        except (ValueError, Failed):
+        except ValueError, Failed:
             return False
         return True
 

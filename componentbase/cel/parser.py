@@ -6,7 +6,6 @@ Binary operators are parsed by precedence, so that nested brackets need few Pyth
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from componentbase.cel import macros
 from componentbase.cel.lexer import Token, Unreadable, number_value, text_value, tokens
@@ -34,8 +33,6 @@ _STARTS = (
     "{'[', '{', '(', '.', '-', '!', 'true', 'false', 'null', "
     "NUM_FLOAT, NUM_INT, NUM_UINT, STRING, BYTES, IDENTIFIER}"
 )
-
-T = TypeVar("T")
 
 
 def parse(text: str, *, binds: bool = False) -> Node:
@@ -186,7 +183,7 @@ class _Parser:
             raise Unreadable(token.at, f"Syntax error: no viable alternative at input '.{token.text}'")
         return token.text
 
-    def _listed(self, closing: str, read: Callable[[], T]) -> list[T]:
+    def _listed[T](self, closing: str, read: Callable[[], T]) -> list[T]:
         """Parse a comma-separated list up to `closing`. A trailing comma is allowed, except in calls."""
         found: list[T] = []
         while not self._takes(closing):

@@ -93,7 +93,7 @@ class Planner:
             frame[COST] += 1
             try:
                 value = held[field]
-            except (KeyError, TypeError):
+            except KeyError, TypeError:
                 return _selected(held, field)
             if type(value) is Malformed:
                 raise Failed(value.why)
@@ -389,7 +389,7 @@ def _called(overload: Overload, given: Sequence[Run]) -> Run:
 
 
 def _check_arguments(overload: Overload, arguments: Sequence[Any]) -> None:
-    if not all(map(_accepts, overload.arguments, arguments)):
+    if not all(map(_accepts, overload.arguments, arguments, strict=False)):
         raise _no_overload(overload.function, arguments)
 
 
@@ -415,7 +415,7 @@ def _dispatched(overloads: Sequence[Overload], given: Sequence[Run]) -> Run:
     def run(frame: Frame) -> Any:
         found = tuple([each(frame) for each in given])
         for overload in overloads:
-            if all(map(_accepts, overload.arguments, found)):
+            if all(map(_accepts, overload.arguments, found, strict=False)):
                 pay(frame, overload.price(found) if overload.price else 1)
                 return overload.run(*found)
         raise _no_overload(overloads[0].function, found)

@@ -59,7 +59,7 @@ def _searcher(pattern: str) -> Callable[[str], bool]:
 
     try:
         search("")
-    except (AttributeError, TypeError, LookupError):  # a newer version has changed its private interface
+    except AttributeError, TypeError, LookupError:  # a newer version has changed its private interface
         return lambda text: expression.search(text) is not None
     return search
 

@@ -180,7 +180,7 @@ def _zone(name: str) -> datetime.tzinfo:
             return zoneinfo.ZoneInfo(name)
         offset = int(hours) * 60 + (-int(minutes) if hours.startswith("-") else int(minutes))
         return datetime.timezone(datetime.timedelta(minutes=offset))
-    except (ValueError, OverflowError, OSError, zoneinfo.ZoneInfoNotFoundError):
+    except ValueError, OverflowError, OSError, zoneinfo.ZoneInfoNotFoundError:
         raise Failed(f"unknown time zone {name}") from None
 
 

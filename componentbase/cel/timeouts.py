@@ -11,11 +11,8 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import ContextVar, copy_context
-from typing import TypeVar
 
 from componentbase.pacing import SLICE
-
-T = TypeVar("T")
 
 ON_LOOP, IN_THREAD = 0.03, 5.0  # seconds of CPU time
 
@@ -51,7 +48,7 @@ class _Allowance:
 _allowance: ContextVar[_Allowance | None] = ContextVar("allowance", default=None)
 
 
-async def with_timeout(work: Callable[[], T]) -> T:
+async def with_timeout[T](work: Callable[[], T]) -> T:
     """The result of work that runs expressions. It may run twice, and must change nothing that is shared."""
     started = time.perf_counter()
     try:
@@ -65,7 +62,7 @@ async def with_timeout(work: Callable[[], T]) -> T:
     return found
 
 
-def _within(work: Callable[[], T], seconds: float, loop: asyncio.AbstractEventLoop | None = None) -> T:
+def _within[T](work: Callable[[], T], seconds: float, loop: asyncio.AbstractEventLoop | None = None) -> T:
     token = _allowance.set(_Allowance(seconds, loop))
     try:
         return work()
@@ -79,7 +76,7 @@ def check_time() -> None:
         allowance.check()
 
 
-def on_loop(function: Callable[[], T]) -> T:
+def on_loop[T](function: Callable[[], T]) -> T:
     """Call a function that only the event loop may call, also if the expression runs in the thread."""
     allowance = _allowance.get()
     if allowance is None or allowance.loop is None:

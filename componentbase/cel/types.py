@@ -181,7 +181,7 @@ def _is_wider(one: Type, other: Type) -> bool:
         return True
     if other.kind in ("dyn", "param") or one.kind != other.kind or one.name != other.name:
         return False
-    return one.kind == "type" or all(map(_is_wider, one.parameters, other.parameters))
+    return one.kind == "type" or all(map(_is_wider, one.parameters, other.parameters, strict=False))
 
 
 def renamed(signature: tuple[Type, ...], bound: Bound) -> tuple[Type, ...]:

@@ -260,7 +260,7 @@ def _same_items(one: list[Any], other: list[Any]) -> bool:
         known = {one.identity(item): item for item in one}
         are_known = all(equal(known.get(one.identity(item), NOTHING), item) for item in other)
         return are_known and len(set(map(one.identity, other))) == len(known)
-    return all(map(_equal_nullable if type(one) is NullableList else equal, one, other))
+    return all(map(_equal_nullable if type(one) is NullableList else equal, one, other, strict=False))
 
 
 def _equal_nullable(one: Any, other: Any) -> bool:

@@ -135,7 +135,7 @@ class Protocol(HttpToolsProtocol):
             self._extensions["hardway.upgrade"] = self._take
         super().on_headers_complete()
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         if self._early is not None:
             self._keep_early(data)
             return
@@ -169,7 +169,7 @@ class Protocol(HttpToolsProtocol):
             self._header_timer.cancel()
             self._header_timer = None
 
-    def _keep_early(self, data: bytes) -> None:
+    def _keep_early(self, data: bytes | memoryview) -> None:
         assert self._early is not None
         self._early += data
         if len(self._early) > _EARLY_LIMIT:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from componentbase.http2 import frames
-from componentbase.http2.connection import Connection, Limits, S
+from componentbase.http2.connection import Connection, Limits, Stream
 from componentbase.http2.frames import ErrorCode, H2Error, Setting
 from componentbase.http2.hpack import Fields
 
 
-class ClientEndpoint(Connection[S]):
+class ClientEndpoint[S: Stream](Connection[S]):
     """The client endpoint."""
 
     def __init__(self, limits: Limits, now: Callable[[], float]) -> None:

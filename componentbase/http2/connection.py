@@ -22,7 +22,7 @@ from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from componentbase.http2 import frames
 from componentbase.http2.frames import ErrorCode, H2Error, Setting
@@ -99,10 +99,7 @@ class Stream(ABC):
         """All that waited for flow control has been sent."""
 
 
-S = TypeVar("S", bound=Stream)
-
-
-class Connection(ABC, Generic[S]):
+class Connection[S: Stream](ABC):
     """Common part of both endpoints."""
 
     def __init__(self, limits: Limits, now: Callable[[], float]) -> None:

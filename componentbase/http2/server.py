@@ -6,13 +6,13 @@ from abc import abstractmethod
 from collections.abc import Callable
 
 from componentbase.http2 import frames
-from componentbase.http2.connection import Connection, Limits, S
+from componentbase.http2.connection import Connection, Limits, Stream
 from componentbase.http2.fields import Malformed, check_trailers
 from componentbase.http2.frames import ErrorCode, H2Error, Setting
 from componentbase.http2.hpack import Fields
 
 
-class ServerEndpoint(Connection[S]):
+class ServerEndpoint[S: Stream](Connection[S]):
     """The server endpoint. A subclass makes the stream of each request in `_begin`."""
 
     def __init__(self, limits: Limits, now: Callable[[], float]) -> None:

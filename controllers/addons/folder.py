@@ -50,7 +50,7 @@ def _manifests(folder: Path | str) -> Iterator[os.DirEntry[str]]:
     try:
         with os.scandir(folder) as listing:
             entries = list(listing)
-    except (FileNotFoundError, NotADirectoryError, PermissionError):
+    except FileNotFoundError, NotADirectoryError, PermissionError:
         return
     for entry in entries:
         if entry.is_dir(follow_symlinks=False):

@@ -9,7 +9,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import grpc
 
@@ -18,7 +18,6 @@ from componentbase.csi.pb import csi_pb2 as pb
 from controllers.csidriver import store
 from controllers.csidriver.store import Full, NoSuchVolume, Refused, Store, VolumeConflict
 
-Response = TypeVar("Response")
 TOPOLOGY = "topology.csi.hardway.dev/node"
 EPHEMERAL = "csi.storage.k8s.io/ephemeral"
 SIZE = "size"  # attribute of an inline volume
@@ -46,7 +45,9 @@ CODES = {
 }
 
 
-def with_status(call: Callable[[Any, Any], Response]) -> Callable[[Any, Any, grpc.ServicerContext], Response]:
+def with_status[Response](
+    call: Callable[[Any, Any], Response],
+) -> Callable[[Any, Any, grpc.ServicerContext], Response]:
     """A method of a service. Its exceptions become the status codes of the specification."""
 
     @functools.wraps(call)

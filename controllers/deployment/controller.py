@@ -20,7 +20,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from apimachinery.api import Pod
-from apimachinery.objects import AnyObject, ObjectT
+from apimachinery.objects import AnyObject
 from componentbase.log import V2
 from controllers.claims import Claimer, enqueue_adopters, selector_of
 from controllers.deployment import rollout
@@ -89,6 +89,6 @@ class DeploymentController(Controller):
             self.enqueue(deployment)
 
 
-def _find_cached_owner(dependent: AnyObject, owners: Informer[ObjectT]) -> ObjectT | None:
+def _find_cached_owner[ObjectT: AnyObject](dependent: AnyObject, owners: Informer[ObjectT]) -> ObjectT | None:
     key = owner_key(dependent, owners.gvr.kind)
     return None if key is None else owners.store.get(key)

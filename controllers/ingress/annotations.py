@@ -5,7 +5,6 @@ from __future__ import annotations
 import ipaddress
 import re
 from collections.abc import Callable
-from typing import TypeVar
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
@@ -25,8 +24,6 @@ _CONTROLLERS = re.compile(
 )
 _BOOLEANS = {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}
 MAX_RANGES = 10_000
-T = TypeVar("T")
-D = TypeVar("D")
 
 
 class Annotations:
@@ -50,14 +47,14 @@ class Annotations:
         self._read.add(_full(name))
         return self.values.get(_full(name), "")
 
-    def strict(self, name: str, parse: Callable[[str], T], default: D) -> T | D:
+    def strict[T, D](self, name: str, parse: Callable[[str], T], default: D) -> T | D:
         """The parsed value. Raises Broken, which names the annotation."""
         try:
             return parse(text) if (text := self.text(name)) else default
         except Broken as error:
             raise Unsupported(f"{_full(name)}: {error}") from None
 
-    def get(self, name: str, parse: Callable[[str], T], default: D) -> T | D:
+    def get[T, D](self, name: str, parse: Callable[[str], T], default: D) -> T | D:
         """The parsed value. An invalid one is recorded, and gives the default."""
         try:
             return self.strict(name, parse, default)

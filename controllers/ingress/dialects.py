@@ -33,7 +33,7 @@ def read(annotations: Annotations, controller: str | None) -> Options:
 def _json(text: str) -> Any:
     try:
         return json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise Unsupported(f"{text[:80]!r} is not JSON") from None
 
 

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Iterable
 
 from apimachinery import objects as o
 from apimachinery.api import CustomResourceDefinition
-from apimachinery.objects import Object, ObjectT
+from apimachinery.objects import AnyObject, Object
 from componentbase import tasks
 from componentbase.backoff import Backoff
 from controllers.ingress.grants import GROUP
@@ -75,7 +75,7 @@ class Informers:
         finally:
             del self._informers[gvr.kind]
 
-    async def _settle(self, informer: Informer[ObjectT], kind: str) -> None:
+    async def _settle[ObjectT: AnyObject](self, informer: Informer[ObjectT], kind: str) -> None:
         await _listed(informer)
         self._waiting.discard(kind)
         self._changed(None, None)
@@ -107,7 +107,7 @@ class Informers:
         await tasks.all_of([crds.run(), follow()])
 
 
-async def _listed(informer: Informer[ObjectT]) -> None:
+async def _listed[ObjectT: AnyObject](informer: Informer[ObjectT]) -> None:
     """Wait for the first list. The informer logs each failure, and tries again."""
     while not informer.synced:
         try:

@@ -43,7 +43,8 @@ class Route:
     def __post_init__(self) -> None:
         self.kind: str = self.obj["kind"]
         self._grpc = self.kind == "GRPCRoute"
-        for number, rule in enumerate(o.spec(self.obj).get("rules") or [{}]):
+        rules: list[Object] = o.spec(self.obj).get("rules") or [{}]
+        for number, rule in enumerate(rules):
             for match in rule.get("matches") or [{}]:
                 self._add(f"spec.rules[{number}]", rule, match)
 

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from deploy import ExpectedError
 from kubeclient import blocking
@@ -25,7 +25,6 @@ from pki.kubeconfig import load
 
 TIMEOUT = 5.0
 MERGE = "application/merge-patch+json"
-T = TypeVar("T")
 
 
 class Unreachable(ExpectedError):
@@ -141,10 +140,10 @@ class Api:
             self._connection = None
 
 
-def try_to(work: Callable[[Api], T], kubeconfig: Path) -> T | None:
+def try_to[T](work: Callable[[Api], T], kubeconfig: Path) -> T | None:
     """Call `work` with a new connection. Returns None if the API or the kubeconfig cannot be used."""
     try:
         with contextlib.closing(Api.from_kubeconfig(kubeconfig)) as api:
             return work(api)
-    except (Unreachable, APIError, OSError):
+    except Unreachable, APIError, OSError:
         return None

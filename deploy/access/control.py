@@ -177,7 +177,7 @@ class Control:
             connection = self._connect()
             try:
                 connection.sendall(request)
-            except (TimeoutError, ConnectionError):
+            except TimeoutError, ConnectionError:
                 connection.close()
             else:
                 return connection

@@ -81,5 +81,5 @@ def ask(host: str, connect: probes.Connect, address: str, context: ssl.SSLContex
         return Member(host, error=reply.problem)
     try:
         return Member(host, MemberStatus.from_json(json.loads(reply.body)))
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         return Member(host, error="its response is not the status of an etcd member")

@@ -138,7 +138,7 @@ def advice(state: State) -> Iterator[str]:
     for check in (_outdated_context, _other_current_context):
         try:
             sentence = check(state, kubeconfig.load(state.kubeconfig))
-        except (ValueError, OSError):  # kubectl reports a broken file itself
+        except ValueError, OSError:  # kubectl reports a broken file itself
             continue
         if sentence:
             yield sentence

@@ -113,7 +113,7 @@ def _contains(found: object, wanted: object) -> bool:
     if isinstance(found, dict) and isinstance(wanted, dict):
         return all(_contains(found.get(key), value) for key, value in wanted.items())
     if isinstance(found, list) and isinstance(wanted, list):
-        return len(found) == len(wanted) and all(map(_contains, found, wanted))
+        return len(found) == len(wanted) and all(map(_contains, found, wanted, strict=True))
     return found == wanted or (found is None and not wanted)
 
 

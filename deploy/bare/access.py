@@ -61,7 +61,7 @@ class BareHost(SystemdHost, LocalHost):
         try:
             process = Path(outer, "proc", str(int(Path(f"{outer}{layout.PID_FILE}").read_text())))
             (process / "root/run/systemd/private").stat()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             raise HostDown(f"host {self.host} has not booted yet") from None
         return process
 

@@ -96,7 +96,7 @@ def _version_of(name: str, program: Path) -> str | None:
             done = subprocess.run(
                 command, input=b"", capture_output=True, timeout=VERSION_TIMEOUT, check=False
             )
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return None
     found = re.search(rb"\bv(1\.\d+\.\d+)", done.stdout)
     return found[1].decode() if found else None

@@ -64,5 +64,5 @@ def _is_ours(root: Path, digest: str) -> bool:
         manifest = json.loads((root / BLOBS / digest.replace(":", "/")).read_bytes())
         config = json.loads((root / BLOBS / manifest["config"]["digest"].replace(":", "/")).read_bytes())
         return bool(config["history"] == oci.HISTORY)
-    except (OSError, ValueError, LookupError, TypeError):  # as for the index of a multi-platform image
+    except OSError, ValueError, LookupError, TypeError:  # as for the index of a multi-platform image
         return False

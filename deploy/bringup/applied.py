@@ -76,7 +76,7 @@ def load(root: Path) -> topology.Topology | None:
     """Return the applied topology, or None if it is missing or damaged, so `down` and `up` still work."""
     try:
         return topology.load(root / APPLIED)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 
@@ -84,7 +84,7 @@ def named_file(root: Path) -> Path | None:
     """Return the user's topology file that the cluster was created from, if any. It may no longer exist."""
     try:
         source = origin.read(root / APPLIED)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return source.file if source.is_named else None
 
@@ -116,7 +116,7 @@ def recover(root: Path) -> sizes.Document | None:
         running_at = started.api_address(State(name, root).run)
         document = migration.recovered_topology(root / "pki", name, hosts, running_at)
         topology.parse(document)
-    except (OSError, ValueError, LookupError, PKIError):
+    except OSError, ValueError, LookupError, PKIError:
         return None
     return document
 

@@ -101,7 +101,7 @@ def _process_exists(pid: int) -> bool:
 def _still_runs(control: Control, unit: str) -> bool:
     try:
         return not control.units()[unit].is_stopped
-    except (HostDown, Refused):
+    except HostDown, Refused:
         return False
 
 

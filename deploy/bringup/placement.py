@@ -105,7 +105,7 @@ class Placement:
         """Predict the pod that the controller creates to replace `pod`. Only its template can set a node."""
         workload = workloads.of(pod)
         owner = self._stored.get(f"/registry/{workload.kind.lower()}s/{workload.namespace}/{workload.name}")
-        spec = o.spec(pod) | {"nodeName": o.dig(owner, "spec", "template", "spec", "nodeName") or ""}
+        spec: Object = o.spec(pod) | {"nodeName": o.dig(owner, "spec", "template", "spec", "nodeName") or ""}
         # The replacement gets new ephemeral volumes, wherever it runs.
         spec["volumes"] = [each for each in spec.get("volumes") or () if not each.get("ephemeral")]
         return compile_pod(cast(Pod, pod | {"spec": spec}))

@@ -26,7 +26,7 @@ def drop_outdated(host: Path, network: Network) -> None:
         lacks_ipv6 = network.ipv6 is not None and len(bridge["ipam"]["ranges"]) < 2
     except FileNotFoundError:
         return
-    except (ValueError, LookupError, AttributeError, TypeError):
+    except ValueError, LookupError, AttributeError, TypeError:
         mtu, lacks_ipv6 = "unreadable", False
     is_outdated = mtu != network.pod_mtu or lacks_ipv6
     if is_outdated if network.has_pod_network else _is_ours(file):

@@ -65,7 +65,7 @@ class Expected:
         while self.counts and time.monotonic() < deadline:
             try:
                 steady = steady + 1 if all(each.is_final for each in self.shortfalls(api)) else 0
-            except (Unreachable, APIError):  # the caller's own check reports a persistent error
+            except Unreachable, APIError:  # the caller's own check reports a persistent error
                 steady = 0
             if steady == STEADY_POLLS:
                 return

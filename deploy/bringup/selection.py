@@ -80,7 +80,7 @@ class Selection:
     def _folder_of_file(self, file: Path) -> Path:
         try:
             usual = statedir.state(self.load(file).name)
-        except (TopologyError, OSError):
+        except TopologyError, OSError:
             if name := _name_in(file):
                 return statedir.state(name)
             if found := _at_most_one(_made_from(file), f"were created from {file}"):
@@ -137,7 +137,7 @@ class Selection:
             return
         try:
             is_local = not self.load(self.file).on_machines
-        except (TopologyError, OSError):
+        except TopologyError, OSError:
             return
         if is_local:
             raise TopologyError(

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from apimachinery import objects as o
 from apimachinery.api import Service
-from apimachinery.objects import ObjectT
+from apimachinery.objects import AnyObject
 from componentbase import accounts, daemon, filelock, flags, portguard, tasks, version
 from componentbase.backoff import Backoff
 from componentbase.http import server
@@ -186,7 +186,7 @@ async def _use_the_api(
         await _open_services(values, cluster, client, conflicts)
 
 
-def _set_on_change(
+def _set_on_change[ObjectT: AnyObject](
     event: asyncio.Event, informer: Informer[ObjectT], matters: Callable[[ObjectT], bool]
 ) -> None:
     """Set `event` after each list, and after each change where `matters` accepts the old or new object."""

@@ -56,7 +56,7 @@ class Distribution:
         """
         try:
             return await asyncio.open_unix_connection(str(self.socket))
-        except (FileNotFoundError, ConnectionRefusedError):
+        except FileNotFoundError, ConnectionRefusedError:
             return None
 
     async def _start(self) -> Streams:

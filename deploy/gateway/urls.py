@@ -32,7 +32,7 @@ def _reported(state: State, path: str) -> Any:
     """Read a JSON report that the gateway writes. Returns None if it is missing or invalid."""
     try:
         return json.loads((state.host(ROUTER) / "var-lib" / path.rpartition("/")[2]).read_bytes())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

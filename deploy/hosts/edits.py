@@ -67,7 +67,7 @@ class Edits:
             files = dict(json.loads(self.place(RECORD).read_bytes())["files"])
             # A restored record may come from anywhere, and `up` deletes the services that it names.
             return {path: digest for path, digest in files.items() if _may_be_ours(Path(path))}
-        except (OSError, ValueError, TypeError, KeyError):
+        except OSError, ValueError, TypeError, KeyError:
             return None
 
     def services(self) -> list[str]:

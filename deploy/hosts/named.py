@@ -74,7 +74,7 @@ def _references(file: Path, depth: int = 2) -> Iterator[Path]:
         if depth == 0 or not file.is_file() or file.stat().st_size > LARGEST_CONFIG:
             return
         document = yamldoc.load(file.read_bytes())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return
     for name, text in _texts(document):
         path = Path(os.path.normpath(file.parent / text))

@@ -446,7 +446,7 @@ def stop_hosts(
             pid = Control(name, state.socket(name)).pid()
             descriptors[name] = linux.open_process(pid)
             linux.signal_process(descriptors[name], signal.SIGQUIT if at_once else signal.SIGTERM)
-        except (HostDown, ProcessLookupError):
+        except HostDown, ProcessLookupError:
             continue
     deadline = time.monotonic() + grace
     for descriptor in descriptors.values():

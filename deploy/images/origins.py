@@ -28,6 +28,6 @@ def recall(state: State, image: str) -> Snapshot | None:
     """Return the source snapshot of an image, or None if it was not built since the cluster started."""
     try:
         versions = json.loads(_record(state, image).read_bytes())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return {name: Version(tuple(stamp), checksum) for name, (stamp, checksum) in versions.items()}

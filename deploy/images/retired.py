@@ -24,7 +24,7 @@ def read(directory: Path) -> set[Entry]:
     """Return the recorded entries. A damaged file counts as empty. Raises OSError."""
     try:
         return {(str(name), str(digest)) for name, digest in json.loads((directory / FILE).read_bytes())}
-    except (FileNotFoundError, ValueError, TypeError):
+    except FileNotFoundError, ValueError, TypeError:
         return set()
 
 

@@ -70,7 +70,7 @@ def give(dns: Archive, target: Path) -> bool:
             own.unlink()
             shutil.copy(database, own)
         unfinished.rename(target)
-    except (OSError, ImageError):
+    except OSError, ImageError:
         shutil.rmtree(unfinished, ignore_errors=True)
         return False
     return True

@@ -37,7 +37,7 @@ def is_own(request: Object, nodes: Mapping[str, Collection[str]], reserved: Coll
     try:
         asked = x509.load_pem_x509_csr(base64.b64decode(spec["request"]))
         names = asked.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except (ValueError, x509.ExtensionNotFound):
+    except ValueError, x509.ExtensionNotFound:
         return False
     node = str(spec.get("username", "")).removeprefix(NODE)
     subject = [str(each.value) for each in asked.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)]

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from typing import IO, TypeVar
+from typing import IO
 
 from deploy import ExpectedError
 from deploy.topology import Host
@@ -53,7 +53,6 @@ PROGRAM_CAUSES = (
 )
 SUMMARIES = ("tar: Exiting with failure status", "tar: Error is not recoverable")  # they name no cause
 Input = bytes | Callable[[IO[bytes]], object]
-T = TypeVar("T")
 
 
 class MachineError(ExpectedError):
@@ -123,7 +122,7 @@ def forward_line(host: Host, port: int, address: str = "127.0.0.1") -> list[str]
     return _login(host, "-W", f"[{address}]:{port}" if ":" in address else f"{address}:{port}")
 
 
-def each(hosts: Sequence[Host], work: Callable[[Host], T]) -> list[T]:
+def each[T](hosts: Sequence[Host], work: Callable[[Host], T]) -> list[T]:
     """Call `work` for all hosts in parallel. Raises one MachineError that combines all their errors."""
     if not hosts:
         return []
@@ -162,7 +161,7 @@ def run(
             while piece := _read(process.stdout, deadline):
                 output(piece)
             code = process.wait(_left(deadline))
-        except (TimeoutError, subprocess.TimeoutExpired):
+        except TimeoutError, subprocess.TimeoutExpired:
             raise subprocess.TimeoutExpired(words, timeout or 0) from None
         finally:
             process.kill()

@@ -97,7 +97,7 @@ def _marked(root: Path) -> Mark | None:
         return Mark(found["mode"], tuple(found["foreign"]), found["machines"])
     except FileNotFoundError:
         return None
-    except (json.JSONDecodeError, UnicodeDecodeError, KeyError, TypeError):
+    except json.JSONDecodeError, UnicodeDecodeError, KeyError, TypeError:
         raise NotOurs(
             f"{root / MARK} is damaged; delete this file to have Hardway examine the folder again"
         ) from None

@@ -197,7 +197,7 @@ class State:
         try:
             RUN.mkdir(mode=0o755, exist_ok=True)
             return os.open(self.lock_file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        except (FileExistsError, FileNotFoundError):
+        except FileExistsError, FileNotFoundError:
             # Another cluster's `down` may have just removed the empty folder, which can fail either call.
             if retries == 0:
                 raise

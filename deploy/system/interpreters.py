@@ -7,7 +7,8 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-SYSTEM_PYTHONS = [Path(folder, f"python3.{sys.version_info.minor}") for folder in ("/usr/bin", "/usr/local/bin")]
+_NAME = f"python3.{sys.version_info.minor}"
+SYSTEM_PYTHONS = (Path("/usr/bin", _NAME), Path("/usr/local/bin", _NAME))
 MIN_SPEEDUP = 1.25  # smaller differences may be noise
 
 # Prints the CPU seconds that a small benchmark takes. Fails if the interpreter cannot host our environment.
@@ -41,7 +42,7 @@ def seconds(python: Path) -> float | None:
     try:
         done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True)
         return float(done.stdout)
-    except (OSError, ValueError, subprocess.SubprocessError):
+    except OSError, ValueError, subprocess.SubprocessError:
         return None
 
 

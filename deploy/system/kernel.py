@@ -27,7 +27,7 @@ def modprobe(*arguments: str) -> str:
         done = subprocess.run(
             ["modprobe", *arguments], capture_output=True, text=True, timeout=TIMEOUT, check=False
         )
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return "modprobe is missing or does not work on this machine"
     return "" if done.returncode == 0 else " ".join(done.stderr.split()) or "modprobe failed"
 

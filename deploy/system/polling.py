@@ -4,9 +4,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
 def attempts(timeout: float, interval: float) -> Iterator[None]:
@@ -23,7 +20,7 @@ def wait(is_done: Callable[[], object], timeout: float, interval: float) -> bool
     return any(is_done() for _ in attempts(timeout, interval))
 
 
-def retry(action: Callable[[], T], error: type[Exception], timeout: float, interval: float) -> T:
+def retry[T](action: Callable[[], T], error: type[Exception], timeout: float, interval: float) -> T:
     """Retry an action while it raises `error`, and return its result. On timeout, raise the last error."""
     for _ in attempts(timeout, interval):
         try:

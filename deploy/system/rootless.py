@@ -133,7 +133,7 @@ def _ranges() -> tuple[Ranges, Ranges] | None:
         return None
     try:
         user = getpass.getuser()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         user = ""
     found = [parse_ranges(_read(f"/etc/{name}") or "", user, os.getuid()) for name in ("subuid", "subgid")]
     return (found[0], found[1]) if found[0] and found[1] else None
@@ -165,7 +165,7 @@ class Handle:
         """Return the PID of the process that holds the cluster's namespaces, or 0 if there is none."""
         try:
             descriptor = os.open(self.path, os.O_RDWR | os.O_CLOEXEC)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return 0
         try:
             asked = _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)

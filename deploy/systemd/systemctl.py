@@ -308,7 +308,7 @@ def _signal(text: str) -> int:
         return (
             signal.Signals(int(text)) if text.isdigit() else signal.Signals[f"SIG{text.removeprefix('SIG')}"]
         )
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise UsageError(f"unknown signal {text!r}") from None
 
 

@@ -45,7 +45,7 @@ def read(copy: Path) -> Origin:
         fields = json.loads(copy.read_text(encoding="utf-8").rpartition(PREFIX)[2])
         version, file, is_named = fields["format"], Path(fields["file"]), fields["named"]
         beside = Path(os.path.normpath(copy.parent / fields["relative"]))
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         raise TopologyError(f"{copy}: its last line is damaged") from None
     if version != FORMAT:
         raise TopologyError(f"{copy} was written by a later version of Hardway (format {version})")

@@ -40,5 +40,5 @@ class Span:
         try:
             fields = json.loads(line)
             return cls(**fields) if fields.pop("format") == FORMAT else None
-        except (ValueError, TypeError, KeyError, AttributeError):
+        except ValueError, TypeError, KeyError, AttributeError:
             return None

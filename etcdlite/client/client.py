@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Awaitable, Sequence
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Protocol, Self, TypeVar
+from typing import Any, Protocol, Self
 
 from componentbase.backoff import Backoff
 from componentbase.grpcwire.status import Code, RpcError
@@ -23,8 +23,6 @@ from etcdlite.pb import rpc_pb2 as rpc
 class _Message(Protocol):
     def SerializeToString(self) -> bytes: ...
 
-
-ResponseT = TypeVar("ResponseT")
 
 _SILENCE_SECONDS = 1.0  # an attempt that fails sooner was refused
 _MOD = rpc.Compare.MOD
@@ -303,12 +301,12 @@ class EtcdClient:
 
     # -- the two ways to call ----------------------------------------------------------------------
 
-    def _read(
+    def _read[ResponseT](
         self, method: str, request: _Message, response: type[ResponseT], timeout: float | None
     ) -> Awaitable[ResponseT]:
         return self._call(method, request, response, timeout, repeatable=True)
 
-    def _write(
+    def _write[ResponseT](
         self, method: str, request: _Message, response: type[ResponseT], timeout: float | None
     ) -> Awaitable[ResponseT]:
         return self._call(method, request, response, timeout, repeatable=False)

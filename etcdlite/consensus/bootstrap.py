@@ -265,7 +265,7 @@ async def check_ready(engine: Engine, learner: int, config: ConsensusConfig) -> 
         except ConnectionRefusedError as reason:
             if str(reason) == NOT_READY:
                 raise BadChange(NOT_READY) from None
-        except (OSError, ConfigurationError):
+        except OSError, ConfigurationError:
             continue
         else:
             return

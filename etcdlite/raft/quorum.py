@@ -4,11 +4,8 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Callable, Collection, Mapping
-from typing import TypeVar
 
 from etcdlite.raft.types import NodeId
-
-N = TypeVar("N", bound=int)
 
 
 class VoteResult(enum.Enum):
@@ -24,7 +21,7 @@ def size(voters: Collection[NodeId]) -> int:
     return len(voters) // 2 + 1
 
 
-def reached(voters: Collection[NodeId], value_of: Callable[[NodeId], N], nothing: N) -> N:
+def reached[N: int](voters: Collection[NodeId], value_of: Callable[[NodeId], N], nothing: N) -> N:
     """The greatest value that a majority of `voters` has reached; `nothing` if there are no voters.
 
     For example, if three voters hold entries up to 7, 5 and 3, a majority holds entry 5.

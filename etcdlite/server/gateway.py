@@ -18,7 +18,7 @@ import re
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from http import HTTPStatus
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from google.protobuf import json_format
 from google.protobuf.descriptor import FieldDescriptor
@@ -36,7 +36,6 @@ Scope = Mapping[str, Any]
 Receive = Callable[[], Awaitable[Mapping[str, Any]]]
 Send = Callable[[dict[str, Any]], Awaitable[None]]
 
-T = TypeVar("T")
 
 _HIGH_WATER: Final = 64 << 10  # bytes that wait for a slow client
 _SMALL_BYTES: Final = 32 << 10  # a larger response becomes JSON on a thread, so that Raft goes on
@@ -429,7 +428,7 @@ async def _send_body(send: Send, body: bytes, *, last: bool) -> None:
     await send({"type": "http.response.body", "body": body[sent:], "more_body": not last})
 
 
-async def _attempt(work: Awaitable[T]) -> T | RpcError:
+async def _attempt[T](work: Awaitable[T]) -> T | RpcError:
     """Return a refusal as a value. A task group would raise it as an exception group."""
     try:
         return await work

@@ -11,12 +11,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from etcdlite.mvcc.store import Store, View
 from etcdlite.steps import Budget, Steps
-
-T = TypeVar("T")
 
 _FIRST_STEP: Final = 0.1  # it waits for no turn, and many reads can arrive together
 
@@ -30,7 +28,7 @@ class Readers:
         self._turn = asyncio.Lock()
         self._pause_ended = asyncio.Event()
 
-    async def run(self, read: Callable[[View, Budget], Steps[T]]) -> T:
+    async def run[T](self, read: Callable[[View, Budget], Steps[T]]) -> T:
         """The result of `read`. If a leader's snapshot replaces the store meanwhile, it begins again."""
         while True:
             view, index = self._store.view(), self._store.index

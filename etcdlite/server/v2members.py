@@ -97,7 +97,7 @@ def _peer_urls(kind: str, body: bytes) -> list[str]:
         raise Refused(415, f"Bad Content-Type {kind}, accept application/json")
     try:
         urls = json.loads(body)["peerURLs"]
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except ValueError, KeyError, TypeError, RecursionError:
         raise Refused(400, 'the body has no "peerURLs"') from None
     if not isinstance(urls, list) or not all(isinstance(url, str) for url in urls):
         raise Refused(400, '"peerURLs" is not a list of URLs')

@@ -105,7 +105,7 @@ class SimMember:
         except OutOfSpace:
             self.world.at(TICK, lambda: self.start() if self.engine is None else None)
             return
-        except (Crash, OSError):
+        except Crash, OSError:
             self.end()
             return
         self.world.rules.opened(self)
@@ -391,7 +391,7 @@ class World:
         def act(engine: Engine) -> None:
             try:
                 engine.propose_change(change)
-            except (ProposalRefused, BadChange):
+            except ProposalRefused, BadChange:
                 return
             node = change.member.id
             if change.kind in (ChangeKind.ADD_LEARNER, ChangeKind.ADD_VOTER) and node not in self.members:

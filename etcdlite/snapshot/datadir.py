@@ -260,7 +260,7 @@ def _is_unused_package_data(folder: Path) -> bool:
     try:
         with file.opened(folder / ETCD_DATABASE, check_hash=False) as database:
             return not any(database.rows(buckets.KEYS))
-    except (DatabaseDamaged, OSError):
+    except DatabaseDamaged, OSError:
         return False
 
 

@@ -180,7 +180,7 @@ class RealSender:
             await asyncio.get_running_loop().sock_connect(connection, destination)
         except ConnectionRefusedError:
             raise  # a refused connection leaves no conntrack entry
-        except (OSError, asyncio.CancelledError):  # the request's timeout cancels the wait
+        except OSError, asyncio.CancelledError:  # the request's timeout cancels the wait
             self._unreplied.add(flow)
             raise
 
@@ -196,7 +196,7 @@ class _WorkerNetworks:
         while True:
             try:
                 self._paths[worker] = await asyncio.to_thread(self._cluster.network, worker)
-            except (HostDown, OSError):
+            except HostDown, OSError:
                 self._paths.pop(worker, None)
             await asyncio.sleep(LOOKUP_INTERVAL)
 

@@ -83,7 +83,7 @@ def _valid(facts: Facts, file: File, pem: str) -> x509.Certificate:
     try:
         certificate = x509.load_pem_x509_certificate(pem.encode())
         len(certificate.extensions)  # force parsing, which is lazy
-    except (ValueError, x509.DuplicateExtension):
+    except ValueError, x509.DuplicateExtension:
         raise file.wrong("has no certificate", "Check whether the command that wrote it failed.") from None
     start, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
     if not start <= facts.now < end:
@@ -113,7 +113,7 @@ def _issued(facts: Facts, file: File, pem: str, identity: Identity) -> x509.Cert
 def _belongs(file: File, pem: str, certificate: x509.Certificate, name: str) -> None:
     try:  # skip validation: it takes a second per large key, and nothing is signed here
         key = load_pem_private_key(pem.encode(), None, unsafe_skip_rsa_key_validation=True)
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         raise file.wrong("has no private key, or one with a password") from None
     if certs.public_bytes(key.public_key()) != certs.public_bytes(certificate.public_key()):
         raise file.wrong(f"has a key that does not belong to {name}", "A new key needs a new certificate.")
@@ -204,7 +204,7 @@ def _encryption_key(file: File) -> None:
             )
         (settings,) = provider.values()
         secret = str(settings["keys"][0]["secret"] or "")
-    except (yaml.YAMLError, AttributeError, LookupError, TypeError, ValueError):
+    except yaml.YAMLError, AttributeError, LookupError, TypeError, ValueError:
         raise file.wrong("is not an EncryptionConfiguration with a key") from None
     if not secret or "$" in secret:
         raise file.wrong(

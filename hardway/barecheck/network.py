@@ -113,7 +113,7 @@ def pod_network(facts: Facts, node: str) -> None:
         subnet = ipam["subnet"] if "subnet" in ipam else ipam["ranges"][0][0]["subnet"]
     except ValueError as error:
         raise file.wrong(f"is not JSON: {error}") from None
-    except (LookupError, TypeError):
+    except LookupError, TypeError:
         raise file.wrong("has no subnet in `ipam`") from None
     if subnet != (wanted := machines(facts)[node].subnet):
         raise file.wrong(f"has the subnet {subnet!r}, but machines.txt gives {node} {wanted}")

@@ -159,7 +159,7 @@ class Cluster:
         try:
             with contextlib.closing(Api.from_kubeconfig(self.kubeconfig)) as api:
                 lease = api.get(f"{LEADER_LEASES}/{ELECTED[unit]}")
-        except (Unreachable, APIError):
+        except Unreachable, APIError:
             return None
         identity = str((lease.get("spec") or {}).get("holderIdentity") or "")
         host = identity.split("_")[0]

@@ -78,7 +78,7 @@ def _abandoned_machines(context: Context) -> list[Host]:
     """
     try:
         listed = topology.load(origin.read(context.state.root / origin.APPLIED).file).hosts
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return []
     names = {host.name for host in listed}
     return [host for host in context.topology.hosts if host.name not in names and roster.problem(host)]

@@ -93,7 +93,7 @@ class ChaosFaults:
             checked = entry.check(self.cluster, (target,))
             if entry.name in SELECTIVE:
                 entry.build(self.cluster, checked, entry.values({}), "unused")
-        except (catalogue.CatalogueError, FaultError):
+        except catalogue.CatalogueError, FaultError:
             return False
         return True
 

@@ -36,7 +36,7 @@ def _read(file: Path, whole: Path | None = None) -> dict[str, Any]:
         version = found.pop("version")
     except FileNotFoundError:
         return {}
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         raise _damaged(whole or file) from None
     if version != VERSION:
         raise DrillError(f"{file} was written by a later version of Hardway (format {version})")

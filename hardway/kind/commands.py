@@ -132,7 +132,7 @@ def create_cluster(arguments: argparse.Namespace) -> None:
         if problems := list(machine.lost_ports(translation, State(found.name, root))):
             raise Failed("\n       ".join(problems))
         _merge(arguments, name)
-    except (Failed, KeyboardInterrupt):
+    except Failed, KeyboardInterrupt:
         if not arguments.retain:
             _hardway(arguments, name, "clean", shows=False)
             _say(arguments, "The cluster was deleted. To keep it for inspection, add --retain.")

@@ -110,7 +110,7 @@ class Terminal:
             text = text.replace(EXPORTED_KUBECONFIG, OWN_KUBECONFIG).replace(ownstate.ENTER, OWN_ENTER)
         try:
             return session.run(self.localized(host, text), timeout=TIMEOUT * max(1.0, self.patience))
-        except (SessionLost, KeyboardInterrupt):  # Ctrl-C does not reach the shell's own session
+        except SessionLost, KeyboardInterrupt:  # Ctrl-C does not reach the shell's own session
             del self._sessions[host]
             session.abandon()
             raise

@@ -75,7 +75,7 @@ def is_in(state: State) -> bool:
     """Return True if lab 00 created this state folder, and not a user's cluster with the same name."""
     try:
         return HOST in topology.load(topology_file(state)).hosts
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
 
 

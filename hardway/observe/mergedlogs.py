@@ -107,7 +107,7 @@ class MergedLogs:
         lines = sorted((line for end in ends.values() for line in end), key=attrgetter("time"))
         return lines[-count:] if count else []
 
-    def follow(self) -> Generator[Line, None, None]:
+    def follow(self) -> Generator[Line]:
         """Yield new log lines as they are written, skipping the lines that `past` has already read."""
         with contextlib.closing(self._tail(OVERLAP, follow=True)) as batches:
             for batch in batches:
@@ -117,7 +117,7 @@ class MergedLogs:
                     else:
                         yield line
 
-    def _tail(self, lines: int | None, *, follow: bool) -> Generator[list[Line], None, None]:
+    def _tail(self, lines: int | None, *, follow: bool) -> Generator[list[Line]]:
         """Run `tail` on all hosts in parallel, and yield one batch of lines per time window."""
         with contextlib.ExitStack() as stack:
             selector = stack.enter_context(selectors.DefaultSelector())

@@ -54,13 +54,13 @@ def inspect(
     last_line = output.strip().rpartition("\n")[2]
     try:
         return parse(host.name, json.loads(last_line), request.attempts)
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         raise NotInspected(last_line[:200] or "the inspection script printed nothing") from None
 
 
 def parse(host: str, printed: dict[str, Any], attempts: Sequence[Attempt] = ()) -> HostFacts:
     """Convert the JSON output of the inspection script to HostFacts."""
-    typed = {
+    typed: dict[str, Any] = {
         "processes": [Process(**each) for each in printed["processes"]],
         "pods": {address: PodNetwork(**each) for address, each in printed["pods"].items()},
         "image_volumes": [ImageVolume(*each) for each in printed.get("image_volumes", ())],

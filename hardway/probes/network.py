@@ -86,7 +86,7 @@ def bridge_config(text: str) -> BridgeConfig | None:
         ranges = [ipam] if "subnet" in ipam else [each for group in ipam["ranges"] for each in group]
         subnets = [ip_network(each["subnet"], strict=False) for each in ranges]
         routes = [ip_network(each["dst"], strict=False) for each in ipam.get("routes", ())]
-    except (ValueError, LookupError, TypeError, AttributeError):
+    except ValueError, LookupError, TypeError, AttributeError:
         return None
     is_routed = any(half in routes for subnet in subnets for half in subnet.subnets())
     return BridgeConfig(plugin.get("bridge", POD_BRIDGE), subnets, is_routed)

@@ -10,7 +10,7 @@ from typing import Any
 from apimachinery import objects as o
 from apimachinery import selectors
 from apimachinery.api import EndpointSlice, Namespace, NetworkPolicy, Node, Pod, Service, ServiceCIDR
-from apimachinery.objects import AnyObject, Object, ObjectT
+from apimachinery.objects import AnyObject, Object
 from deploy.access.api import Api, unless_gone
 
 SERVICE_LABEL = "kubernetes.io/service-name"
@@ -166,6 +166,6 @@ def _items(api: Api, path: str) -> list[Object]:
     return []
 
 
-def _named(objects: Iterable[ObjectT], namespace: str, name: str) -> ObjectT | None:
+def _named[ObjectT: AnyObject](objects: Iterable[ObjectT], namespace: str, name: str) -> ObjectT | None:
     wanted = (namespace, name)
     return next((e for e in objects if (e["metadata"]["namespace"], e["metadata"]["name"]) == wanted), None)

@@ -24,7 +24,7 @@ from dataclasses import dataclass, replace
 from http import HTTPStatus
 from pathlib import Path
 from random import Random
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import orjson
 
@@ -63,8 +63,6 @@ from kubeclient.transport import from_kubeconfig
 from kubeproxy.rules import RuleSet
 from pki import layout
 
-T = TypeVar("T")
-
 BOOT_SECONDS: Final = 120.0
 BOOT_POLL: Final = 0.25
 CSI_CALL_SECONDS: Final = 0.2
@@ -91,7 +89,7 @@ class ApiRequest:
     code: int
 
 
-def simulate(
+def simulate[T](
     seed: int,
     main: Callable[[SimulatedCluster], Awaitable[T]],
     *,
@@ -168,7 +166,7 @@ class SimulatedCluster:
 
     # -- starting
 
-    def run(self, main: Callable[[SimulatedCluster], Awaitable[T]]) -> T:
+    def run[T](self, main: Callable[[SimulatedCluster], Awaitable[T]]) -> T:
         async def boot_and_run() -> T:
             self.observe(Exit, _fail_boot)
             async with tasks.deadline(BOOT_SECONDS, "the start of the cluster"):
@@ -418,7 +416,7 @@ class SimulatedCluster:
         """Return a hash of every byte that any process has received so far, including the arrival times."""
         return self.network.history.hexdigest()[:16]
 
-    def observe(self, kind: type[T], callback: Callable[[T], object]) -> None:
+    def observe[T](self, kind: type[T], callback: Callable[[T], object]) -> None:
         """Call `callback` once for each event of a kind.
 
         The kinds are LogEntry, Exit, ApiRequest, Change, Restored, Diverged, and the CSI driver's Call and

@@ -67,7 +67,7 @@ class FrozenStore:
         found = [self.keys[key] for key in sorted(self.keys) if key.startswith(prefix) and key >= start]
         return Page(found[: limit or None], self.revision, len(found))
 
-    async def watch(self, start: int) -> AsyncGenerator[Batch, None]:
+    async def watch(self, start: int) -> AsyncGenerator[Batch]:
         yield Batch(self.revision)
         await asyncio.Event().wait()
 

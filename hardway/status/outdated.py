@@ -41,7 +41,7 @@ def of_units(topology: Topology, state: State) -> list[Finding]:
     for host in (*topology.hosts, router_host(topology)):
         try:
             host_code = code.ask(Control(host.name, state.socket(host.name)))
-        except (HostDown, Refused):
+        except HostDown, Refused:
             continue
         for name, changed in host_code.changed.items():
             if files := graph_of(host_code.root).used_by(host_code.packages[name], changed):

@@ -35,7 +35,7 @@ def _without_bodies(line: bytes) -> bytes:
     start = max(line.find(b"{"), 0)
     try:
         event = {name: value for name, value in orjson.loads(line[start:]).items() if name not in BODIES}
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         return b"REDACTED: an incomplete audit event\n"
     return line[:start] + orjson.dumps(event) + b"\n"
 

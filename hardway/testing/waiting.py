@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from apimachinery.objects import Object
 
@@ -15,7 +15,6 @@ SECONDS = 30.0
 POLL_INTERVAL = 0.01
 LOG_LINES, LOG_BYTES = 20, 1 << 14
 SHOWN = 1500  # the maximum length of a value in a message, in characters
-Found = TypeVar("Found")
 
 guards: list[Callable[[], None]] = []
 """Callbacks that raise Died if a process has exited. Every wait calls them on each poll."""
@@ -55,7 +54,7 @@ def saw(obj: Object) -> None:
     _seen.object = obj
 
 
-def eventually(look: Callable[[], Found], seconds: float = SECONDS) -> Found:
+def eventually[Found](look: Callable[[], Found], seconds: float = SECONDS) -> Found:
     """Call `look` repeatedly until it returns a true value, and return that value.
 
     A missing object (404), key or item counts as "not yet". Raises TimeoutError with the last value after

@@ -60,7 +60,7 @@ class Site:
             return None
         try:
             body = file.read_bytes()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         caching = {"Cache-Control": IMMUTABLE} if folder == self.libraries else {}
         return File(body, _headers(MEDIA[file.suffix]) | caching)

@@ -204,7 +204,7 @@ async def run(host: str, port: int, serving: Callable[[int], Static]) -> None:
         async def connection(client: RawStream) -> None:
             try:
                 await chosen.serve(Peer(h11.SERVER, client))
-            except* (h11.ProtocolError, OSError):
+            except* h11.ProtocolError, OSError:
                 pass  # one side has closed the connection, is too slow, or does not speak HTTP
             finally:
                 client.close()

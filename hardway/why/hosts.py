@@ -114,7 +114,7 @@ class _Cluster:
         """Return a node's cAdvisor metrics, or "" if its kubelet does not respond."""
         try:
             return self.api.text(NODES.path("", node, "proxy") + "/metrics/cadvisor")
-        except (APIError, Unreachable):
+        except APIError, Unreachable:
             return ""
 
 

@@ -7,7 +7,6 @@ import textwrap
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from http import HTTPStatus
-from typing import TypeVar
 
 from apimachinery import objects as o
 from apimachinery.columns import table
@@ -28,7 +27,6 @@ WIDTH = 110
 STATES = {"progressing": "is progressing", "unhealthy": "is not healthy"}
 # Logs and messages come from users' programs, so control characters are stripped to protect the terminal.
 CONTROL = re.compile(r"\x1b\[[0-9;]*m|[\x00-\x09\x0b-\x1f\x7f-\x9f]")
-T = TypeVar("T")
 
 
 class Reader:
@@ -56,7 +54,7 @@ class Reader:
         self._is_log_late = False
         self._replies: dict[str, Reply] = {}
 
-    def ask(self, question: Callable[[ClusterState], T]) -> T:
+    def ask[T](self, question: Callable[[ClusterState], T]) -> T:
         """Call `question` repeatedly, fetching the API paths that it needs, and return its final result.
 
         Raises Unreachable if the API does not respond, and ValueError if it does not finish within

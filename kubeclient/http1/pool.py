@@ -15,7 +15,6 @@ import ssl
 import time
 from collections import deque
 from collections.abc import AsyncIterator, Callable
-from typing import TypeVar
 from urllib.parse import urlsplit
 
 from componentbase import portable, tlsutil
@@ -23,8 +22,6 @@ from componentbase.orderedset import OrderedSet
 from kubeclient.http1.connection import Broken, Connection
 from kubeclient.http1.message import IDEMPOTENT, ConnectionFailed, NotSent, Request, Response, Stream
 from kubeclient.http1.proxy import Proxy
-
-P = TypeVar("P", bound=asyncio.Protocol)
 
 CONNECT_TIMEOUT = 5.0
 """Seconds to open a TCP connection, and the first limit for its TLS handshake."""
@@ -241,7 +238,7 @@ class Pool:
         self._open.add(connection)
         return connection
 
-    async def dial(self, protocol: Callable[[], P], context: ssl.SSLContext | None) -> P:
+    async def dial[P: asyncio.Protocol](self, protocol: Callable[[], P], context: ssl.SSLContext | None) -> P:
         """A new connection to the server, which belongs to the caller. Raises NotSent."""
         if self._closed:
             raise NotSent("the client is closed")
@@ -261,7 +258,7 @@ class Pool:
                 portable.set_socket_option(transport.get_extra_info("socket"), *option)
         return connection
 
-    async def _handshake(
+    async def _handshake[P: asyncio.Protocol](
         self, sock: socket.socket, protocol: Callable[[], P], context: ssl.SSLContext | None
     ) -> tuple[asyncio.Transport, P]:
         loop, limit = asyncio.get_running_loop(), self._handshake_timeout.seconds

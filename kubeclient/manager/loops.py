@@ -22,10 +22,10 @@ import logging
 import math
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import ClassVar, Generic, Protocol, TypeVar
+from typing import ClassVar, Protocol
 
 from apimachinery import errors, objects
-from apimachinery.objects import AnyObject, ObjectT
+from apimachinery.objects import AnyObject
 from componentbase import tracing
 from componentbase.clock import RealClock, TimerClock
 from componentbase.log import V1, V2, V3, kobj
@@ -39,8 +39,6 @@ from kubeclient.workqueue import FailureLimiter, WorkQueue
 
 SETTLE_RETRY = 0.25  # seconds until the next look at a key whose writes the store does not show yet
 
-OptionsT = TypeVar("OptionsT")
-T = TypeVar("T")
 
 log = logging.getLogger(__name__)
 
@@ -56,7 +54,7 @@ class Recorder(Protocol):
 
 
 @dataclass(frozen=True)
-class Context(Generic[OptionsT]):
+class Context[OptionsT]:
     """The shared objects that the process gives to every controller. Each process has its own options."""
 
     client: RestClient  # the manager's own identity: informers, events, the lease
@@ -100,7 +98,7 @@ class Runnable(Protocol):
     async def run(self) -> None: ...
 
 
-class Loop(abc.ABC, Generic[OptionsT]):
+class Loop[OptionsT](abc.ABC):
     """What both kinds of controller have: a client, a log and a recorder for events."""
 
     name: ClassVar[str]
@@ -130,7 +128,9 @@ class Loop(abc.ABC, Generic[OptionsT]):
     def warn(self, obj: AnyObject, gvr: GVR, reason: str, message: str) -> None:
         self.event(obj, gvr, reason, message, "Warning")
 
-    async def write_status(self, gvr: GVR[ObjectT], obj: AnyObject, status: AnyObject) -> ObjectT | None:
+    async def write_status[ObjectT: AnyObject](
+        self, gvr: GVR[ObjectT], obj: AnyObject, status: AnyObject
+    ) -> ObjectT | None:
         """Write the status if it has changed. Returns None if it has not, or if the object is gone."""
         if status == objects.status(obj):
             return None
@@ -149,7 +149,7 @@ class Loop(abc.ABC, Generic[OptionsT]):
             self.log.error("Unhandled Error", exc_info=error, extra=fields)
 
 
-class Controller(Loop[OptionsT]):
+class Controller[OptionsT](Loop[OptionsT]):
     """A work queue of keys and the workers that sync them."""
 
     queue_name: ClassVar[str] = ""  # upstream's label in the `workqueue_*` metrics; by default `name`
@@ -179,11 +179,13 @@ class Controller(Loop[OptionsT]):
             for number in range(self.workers):
                 group.create_task(self._run_worker(), name=f"{self.name}-{number}")
 
-    def enqueue(self, obj: ObjectT) -> None:
+    def enqueue[ObjectT: AnyObject](self, obj: ObjectT) -> None:
         """Ask for a sync of this object. It is the handler for the controller's own resource."""
         self.queue.add(objects.key(obj))
 
-    def watch(self, gvr: GVR[ObjectT], handle: Callable[[ObjectT], None] | None = None) -> Informer[ObjectT]:
+    def watch[ObjectT: AnyObject](
+        self, gvr: GVR[ObjectT], handle: Callable[[ObjectT], None] | None = None
+    ) -> Informer[ObjectT]:
         """The shared informer of `gvr`; `handle` is called with every added, changed or deleted object."""
         informer: Informer[ObjectT] = self.ctx.informers.informer(gvr)
         if handle is None:
@@ -248,7 +250,7 @@ class Controller(Loop[OptionsT]):
             self.queue.add_after(key, sync_again_in - elapsed)
 
 
-class Periodic(Loop[OptionsT]):
+class Periodic[OptionsT](Loop[OptionsT]):
     """A controller that checks everything every `period` seconds, and at once after `wake`."""
 
     def __init__(self, ctx: Context[OptionsT], *, period: float, component: str = "") -> None:
@@ -280,7 +282,7 @@ class Periodic(Loop[OptionsT]):
                 timer.cancel()
 
 
-async def run_controllers(
+async def run_controllers[OptionsT](
     client: RestClient,
     options: OptionsT,
     builders: Sequence[Callable[[Context[OptionsT]], Runnable]],
@@ -325,14 +327,14 @@ async def _run_when_synced(controller: Runnable, informers: InformerFactory) -> 
         raise
 
 
-async def ignore_already_exists(call: Awaitable[T]) -> T | None:
+async def ignore_already_exists[T](call: Awaitable[T]) -> T | None:
     """The result of a create, or None when an object of that name exists."""
     with errors.ignoring(errors.is_already_exists):
         return await call
     return None
 
 
-async def ignore_not_found(call: Awaitable[T]) -> T | None:
+async def ignore_not_found[T](call: Awaitable[T]) -> T | None:
     """The result, or None when the object does not exist (for example a delete repeated after a crash)."""
     with errors.ignoring(errors.is_not_found):
         return await call

@@ -5,9 +5,9 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any, Generic
+from typing import Any
 
-from kubeclient.manager.loops import Context, OptionsT, Runnable
+from kubeclient.manager.loops import Context, Runnable
 
 log = logging.getLogger(__name__)
 
@@ -21,7 +21,7 @@ def _always(_: Any) -> str:
 
 
 @dataclass(frozen=True)
-class Entry(Generic[OptionsT]):
+class Entry[OptionsT]:
     """One controller.
 
     `lacks` returns the name of the flag that it needs but was not given, or "". With `by_default=False` it
@@ -39,7 +39,7 @@ class Entry(Generic[OptionsT]):
         return self.controller.name
 
 
-def select(
+def select[OptionsT](
     wanted: Sequence[str],
     entries: Sequence[Entry[OptionsT]],
     refused: Sequence[tuple[str, str, str]] = (),
@@ -68,7 +68,7 @@ def select(
     return [e for e in entries if e.name in on or (star and e.by_default and e.name not in off)]
 
 
-def usable(entries: Sequence[Entry[OptionsT]], options: OptionsT) -> list[Entry[OptionsT]]:
+def usable[OptionsT](entries: Sequence[Entry[OptionsT]], options: OptionsT) -> list[Entry[OptionsT]]:
     """The entries that have the flags they need. The others are skipped with a warning."""
     found = []
     for entry in entries:

@@ -10,14 +10,12 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Any, TypeVar
+from typing import Any
 
 from componentbase.tasks import deadline
 
-Result = TypeVar("Result")
 
-
-async def in_own_thread(work: Callable[..., Result], *arguments: object) -> Result:
+async def in_own_thread[Result](work: Callable[..., Result], *arguments: object) -> Result:
     """Run work that takes minutes, or that leaves its thread in another namespace.
 
     A few long calls would fill the pool of `asyncio.to_thread`, and stop all others.
@@ -39,7 +37,7 @@ class BlockingCalls:
         self._seconds = seconds
         self._running: dict[tuple[str, str], tuple[Future[Any], float]] = {}
 
-    async def call(self, uid: str, name: str, work: Callable[[], Result]) -> Result:
+    async def call[Result](self, uid: str, name: str, work: Callable[[], Result]) -> Result:
         """The result of `work`. Raises its errors, and TimeoutError."""
         self._running = {key: call for key, call in self._running.items() if not call[0].done()}
         if (uid, name) not in self._running:
@@ -58,7 +56,7 @@ class BlockingCalls:
         return any(owner == uid and not future.done() for (owner, _), (future, _) in self._running.items())
 
 
-def _fulfil(future: Future[Result], work: Callable[[], Result]) -> None:
+def _fulfil[Result](future: Future[Result], work: Callable[[], Result]) -> None:
     try:
         future.set_result(work())
     except BaseException as error:

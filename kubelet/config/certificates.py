@@ -146,7 +146,7 @@ class CertificateStore:
         """Read the current certificate; None if there is none, or if it is expired or not yet valid."""
         try:
             found = x509.load_pem_x509_certificate(self.current.read_bytes())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         moment = datetime.fromtimestamp(now, UTC)
         return found if found.not_valid_before_utc <= moment < found.not_valid_after_utc else None
@@ -155,7 +155,7 @@ class CertificateStore:
         """Compute the time until the certificate expires: negative afterwards, and infinite without one."""
         try:
             current = x509.load_pem_x509_certificate(self.current.read_bytes())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return math.inf
         return math.trunc(current.not_valid_after_utc.timestamp() - now)
 
@@ -165,7 +165,7 @@ class CertificateStore:
             key = serialization.load_pem_private_key(self._pending.read_bytes(), None)
             if isinstance(key, ec.EllipticCurvePrivateKey):
                 return key
-        except (OSError, ValueError):
+        except OSError, ValueError:
             log.info("making a new private key")
         made = ec.generate_private_key(ec.SECP256R1())
         self.directory.mkdir(parents=True, exist_ok=True, mode=0o755)

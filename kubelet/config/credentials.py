@@ -128,5 +128,5 @@ def expiry_of(kubeconfig: Path) -> float | None:
         if pem is None:
             return float("inf")
         return min(x.not_valid_after_utc.timestamp() for x in x509.load_pem_x509_certificates(pem))
-    except (KubeconfigError, OSError, ValueError):
+    except KubeconfigError, OSError, ValueError:
         return None

@@ -14,7 +14,7 @@ import json
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from kubelet.base import defaults
 from kubelet.cri import pinlabels
@@ -33,8 +33,6 @@ from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.pb import api_pb2_grpc as stubs
 from kubelet.cri.pb import snapshots_pb2_grpc as snapshot_stubs
 from ociimage import ownimages
-
-Response = TypeVar("Response")
 
 EVENTS = "/containerd.services.events.v1.Events/Subscribe"
 MOUNTS_IMAGES = (2, 1)  # the first version of containerd that mounts images into containers
@@ -77,7 +75,7 @@ class CriRuntime:
             )
         return self._stubs
 
-    async def _call(self, method: str, request: object, timeout: float | None = None) -> Response:
+    async def _call[Response](self, method: str, request: object, timeout: float | None = None) -> Response:
         """Call a method of either service. The default of `timeout` is from the configuration."""
         runtime, images = self._connect()
         call: Callable[..., Awaitable[Response]] = getattr(runtime, method, None) or getattr(images, method)
@@ -281,7 +279,7 @@ class CriRuntime:
         response = await self.image_in_full(reference)
         try:  # CRI does not define this JSON, but containerd and CRI-O agree on it
             return dict(json.loads(response.info.get("info", ""))["imageSpec"]["config"]["Labels"])
-        except (ValueError, LookupError, TypeError):
+        except ValueError, LookupError, TypeError:
             return {}
 
     async def pull_image(
@@ -303,7 +301,7 @@ def systemd_in(settings: str) -> bool:
     try:
         held = json.loads(settings)["containerd"]
         return bool(held["runtimes"][held["defaultRuntimeName"]]["options"]["SystemdCgroup"])
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         return False
 
 
@@ -312,7 +310,7 @@ def cdi_in(settings: str) -> bool:
     try:
         held = json.loads(settings)
         return "containerd" not in held or bool(held.get("enableCDI"))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return True
 
 
@@ -320,7 +318,7 @@ def snapshotter_in(settings: str) -> str:
     """The name of containerd's snapshotter, from its settings."""
     try:
         return str(json.loads(settings)["containerd"]["snapshotter"])
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         return "overlayfs"
 
 

@@ -11,13 +11,11 @@ import functools
 import inspect
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Protocol, TypeVar, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 
 from componentbase import tracing
 from kubelet.base import metrics
 from kubelet.cri.pb import api_pb2 as pb
-
-Kind = TypeVar("Kind")
 
 
 class RuntimeFailure(Exception):
@@ -45,7 +43,7 @@ def has_labels(present: Mapping[str, str], wanted: Mapping[str, str] | None) -> 
     return not wanted or all(present.get(key) == value for key, value in wanted.items())
 
 
-def instrumented(kind: type[Kind]) -> type[Kind]:
+def instrumented[Kind](kind: type[Kind]) -> type[Kind]:
     """A class decorator that converts OSError and RuntimeError of all public methods into `RuntimeFailure`.
 
     Such errors occur if disk space, threads or processes run out. It also counts, times and traces the calls.

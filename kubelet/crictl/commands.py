@@ -13,7 +13,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from pathlib import Path
-from typing import NoReturn, TypeVar
+from typing import NoReturn
 
 from google.protobuf.message import Message
 
@@ -32,10 +32,9 @@ from ociimage.reference import full_name
 SOCKETS = (Path(wellknown.CONTAINERD_SOCKET), Path(wellknown.KUBELET_ROOT) / cri.SOCKET)
 SAMPLE = 1.0  # seconds between the two samples of `stats`, and between two polls of `logs --follow`
 Arguments = argparse.Namespace
-Item = TypeVar("Item", pb.Container, pb.PodSandbox)
 
 
-def one_of(items: Iterable[Item], start: str, kind: str) -> Item:
+def one_of[Item: (pb.Container, pb.PodSandbox)](items: Iterable[Item], start: str, kind: str) -> Item:
     """The item whose id begins like this. Raises RuntimeFailure."""
     found = [item for item in items if start and item.id.startswith(start)]
     if len(found) != 1:
@@ -45,7 +44,9 @@ def one_of(items: Iterable[Item], start: str, kind: str) -> Item:
     return found[0]
 
 
-def chosen(items: Iterable[Item], args: Arguments, *, states: Sequence[str] = ()) -> list[Item]:
+def chosen[Item: (pb.Container, pb.PodSandbox)](
+    items: Iterable[Item], args: Arguments, *, states: Sequence[str] = ()
+) -> list[Item]:
     """The items that pass the options of a list, the newest first."""
     labels = dict(label.partition("=")[::2] for label in args.label)
     states = [args.state.lower()] if args.state else states

@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import orjson
 from google.protobuf import json_format
@@ -22,7 +22,6 @@ from kubelet.pb import deviceplugin_pb2 as pb
 
 FILE = "device_checkpoint.json"  # in the kubelet's root, because plugins can write to their own directory
 VERSION = 1
-Decoded = TypeVar("Decoded")
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +50,7 @@ class CheckpointFile:
         self._on_disk = empty
         self._writing = threading.Lock()
 
-    async def read(self, decode: Callable[[Any], Decoded]) -> Decoded:
+    async def read[Decoded](self, decode: Callable[[Any], Decoded]) -> Decoded:
         empty = orjson.loads(self._empty)
         try:
             content = await asyncio.to_thread(self._path.read_bytes)

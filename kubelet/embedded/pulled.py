@@ -132,7 +132,7 @@ class Pulled:
             try:
                 with path.open("rb") as file:
                     layers.check_digest(file, digest)
-            except (BadImage, FileNotFoundError):
+            except BadImage, FileNotFoundError:
                 with self._lock:
                     path.unlink(missing_ok=True)
                     self._save([each for each in self._images if path not in each.needs])

@@ -23,7 +23,7 @@ async def small_json(response: httpx.Response) -> Mapping[str, Any]:
                 return {}
     try:
         document = json.loads(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     return document if isinstance(document, dict) else {}
 

@@ -398,7 +398,7 @@ class EmbeddedRuntime:
                 await reader.read()
                 # A shim that is killed may close the connection before it releases its lock.
                 await _until(lambda: not container.alive, wait)
-        except (TimeoutError, ConnectionError):
+        except TimeoutError, ConnectionError:
             pass
         finally:
             writer.close()
@@ -472,7 +472,7 @@ class EmbeddedRuntime:
             if self.privileges.limits:
                 return Group(spec.cgroup_path(self._sandbox(container.sandbox).config, container.id)).usage()
             return counted.get(str(Path(f"/proc/{container.pid}/ns/mnt").readlink()))
-        except (OSError, NotFound):
+        except OSError, NotFound:
             return None
 
     # -- commands and streams

@@ -252,7 +252,7 @@ def _out_of_memory(file: str) -> bool:
     try:
         with open(file) as lines:
             counts = dict(line.split() for line in lines)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return counts.get("oom_kill", "0") != "0"
 

@@ -198,5 +198,5 @@ def _remove(root: int, name: str) -> None:
         os.unlink(name, dir_fd=root)
     except FileNotFoundError:
         return
-    except (IsADirectoryError, PermissionError):
+    except IsADirectoryError, PermissionError:
         shutil.rmtree(name, ignore_errors=True, dir_fd=root)

@@ -39,7 +39,7 @@ def read(path: str, mount: Path = cgroups.MOUNT) -> Pressure:
     for name in RESOURCES:
         try:
             found[name] = parse((mount / path.lstrip("/") / f"{name}.pressure").read_text())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             continue  # the cgroup is gone, or PSI is off
     return found
 

@@ -51,7 +51,7 @@ def _address_of_name(name: str) -> str:
     """An address of this machine to which the name resolves; "" if there is none."""
     try:
         _, _, candidates = socket.gethostbyname_ex(name)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return ""
     # Debian's /etc/hosts maps the host name to 127.0.1.1.
     return next((candidate for candidate in candidates if not flaw_of(candidate)), "")

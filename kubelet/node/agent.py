@@ -323,7 +323,7 @@ class NodeAgent:
         try:
             async with asyncio.timeout(self._heartbeat_timeout):
                 self._lease = await self._client.update(LEASES, {**self._lease, "spec": spec})
-        except (StatusError, TimeoutError):
+        except StatusError, TimeoutError:
             self._lease = None
             raise
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from apimachinery import objects as o
-from apimachinery.objects import AnyObject, ObjectT
+from apimachinery.objects import AnyObject
 
 
-def with_present_owner(dependent: ObjectT, node: AnyObject) -> ObjectT | None:
+def with_present_owner[ObjectT: AnyObject](dependent: ObjectT, node: AnyObject) -> ObjectT | None:
     """A copy that belongs to `node`, if the object belongs to an earlier Node of that name. Otherwise None.
 
     The garbage collector would delete the object, because its owner is gone.

@@ -140,7 +140,7 @@ def _exit(text: str) -> Exit:
 def _results(text: str) -> dict[str, Result]:
     try:
         given = dict(json.loads(text))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise ValueError("is no JSON object of commands and their results") from None
     return {command: _result(command, message) for command, message in given.items()}
 

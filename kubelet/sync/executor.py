@@ -24,7 +24,6 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from apimachinery import objects as o
 from apimachinery.api import Container, Pod
@@ -60,7 +59,6 @@ log = logging.getLogger(__name__)
 
 LONGEST_HOOK = 86_400.0  # seconds for a postStart hook; Kubernetes has no limit
 LAST_STARTS = 3.0  # seconds that a stopping kubelet waits for the runtime
-Result = TypeVar("Result")
 
 
 class StartFailure(Exception):
@@ -300,7 +298,7 @@ class Executor:
 
     # -- calls that outlive their sync -----------------------------------------------------------------------
 
-    async def _call_uninterrupted(
+    async def _call_uninterrupted[Result](
         self, pod: Pod, priority: Priority, call: Callable[[], Awaitable[Result]]
     ) -> Result:
         """Make a runtime call that completes even if the caller is cancelled, within the node's start limit.

@@ -61,7 +61,7 @@ def _read_first_valid(files: Sequence[Path]) -> list[keyring.Entry]:
     for file in dict.fromkeys(file.absolute() for file in files):
         try:
             return _read(file)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             continue
         except (OSError, ValueError) as error:
             cause = error.strerror if isinstance(error, OSError) else error

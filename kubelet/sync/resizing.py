@@ -202,7 +202,7 @@ class Resizer:
             return first
         try:
             held: Mapping[str, Any] = orjson.loads((self._directory(uid) / "resources" / name).read_bytes())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return first
         return held
 

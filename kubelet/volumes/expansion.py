@@ -16,7 +16,7 @@ from apimachinery import objects as o
 from apimachinery import quantity
 from apimachinery.api import PersistentVolumeClaim
 from apimachinery.errors import StatusError
-from apimachinery.objects import AnyObject, Object, ObjectT
+from apimachinery.objects import AnyObject, Object
 from componentbase.clock import Clock
 from componentbase.csi.client import DriverFailure
 from componentbase.csi.volumes import State
@@ -170,7 +170,7 @@ class Expander:
         text = f'NodeExpandVolume failed for volume "{volume.backing.name}" : {error}'
         self.record_event(_with_kind(claim), "Warning", "VolumeResizeFailed", text)
 
-    async def _read_again(self, gvr: GVR[ObjectT], old: AnyObject) -> ObjectT | None:
+    async def _read_again[ObjectT: AnyObject](self, gvr: GVR[ObjectT], old: AnyObject) -> ObjectT | None:
         """An object as it is now; None if it is gone, or if this node has no pod left that uses it."""
         try:
             return await self.client.get(gvr, o.name(old), o.namespace(old) or None)

@@ -15,7 +15,7 @@ from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery import persistentvolumes as pv
 from apimachinery.api import PersistentVolume, PersistentVolumeClaim, StorageClass
-from apimachinery.objects import ObjectT
+from apimachinery.objects import AnyObject
 from apimachinery.persistentvolumes import SELECTED_NODE, class_of, refers_to
 from kubeclient.resources import GVR, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
 from kubeclient.rest import ConnectionFailed
@@ -231,7 +231,9 @@ async def _write(handle: Handle, plan: Plan) -> dict[str, int]:
     return written
 
 
-async def _update(handle: Handle, gvr: GVR, obj: ObjectT, change: Callable[[ObjectT], ObjectT]) -> int:
+async def _update[ObjectT: AnyObject](
+    handle: Handle, gvr: GVR, obj: ObjectT, change: Callable[[ObjectT], ObjectT]
+) -> int:
     """Write a change, unless another pod of the same claim has written it."""
     changed = change(obj)
     try:
@@ -258,7 +260,7 @@ def _with_node(node: str, claim: PersistentVolumeClaim) -> PersistentVolumeClaim
     return pv.annotated(claim, **{SELECTED_NODE: node})
 
 
-def _cached(objects: dict[str, ObjectT], key: str) -> ObjectT:
+def _cached[ObjectT: AnyObject](objects: dict[str, ObjectT], key: str) -> ObjectT:
     if key not in objects:
         raise PluginError(f'could not find object "{key}"')
     return objects[key]

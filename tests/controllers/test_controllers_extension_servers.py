@@ -99,7 +99,7 @@ class Extended(ChangingApi):
         return Response(status, content=response.body)
 
 
-async def one_event(line: bytes) -> AsyncGenerator[bytes, None]:
+async def one_event(line: bytes) -> AsyncGenerator[bytes]:
     yield line + b"\n"
     await asyncio.Event().wait()
 

@@ -58,7 +58,7 @@ class Client:
         try:
             self.writer.write(b"GET / HTTP/1.1\r\n\r\n")
             return (await self.reader.readuntil(b"\r\n\r\n")).decode().strip()
-        except (asyncio.IncompleteReadError, OSError):
+        except asyncio.IncompleteReadError, OSError:
             return ""
 
 

@@ -114,7 +114,7 @@ def contains(stored: object, sent: object) -> bool:
     if isinstance(stored, dict) and isinstance(sent, dict):
         return all(contains(stored.get(key), value) for key, value in sent.items())
     if isinstance(stored, list) and isinstance(sent, list):
-        return len(stored) == len(sent) and all(map(contains, stored, sent))
+        return len(stored) == len(sent) and all(map(contains, stored, sent, strict=True))
     return stored == sent
 
 

@@ -153,7 +153,7 @@ def test_the_api_is_healthy_and_stops(assets: Path, tmp_path: Path) -> None:
                 with urllib.request.urlopen(path, timeout=5) as response:
                     return bool(response.status == 200)
             return bool(api.get(path)["items"])
-        except (OSError, ApiError):
+        except OSError, ApiError:
             return False
 
     with ExitStack() as stack:

@@ -60,7 +60,7 @@ class Wire:
         self.peers.append(peer)
         try:
             await self._serve(self, peer)
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             self.left += 1
         finally:
             writer.close()

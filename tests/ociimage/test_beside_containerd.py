@@ -173,7 +173,7 @@ def _fits(entry: Entry, tree: Path) -> bool:
             folder, base = os.path.split(entry.name)
             unpacked(scratch, layer(Entry("file", f"{folder}/.wh.{base}")))
         unpacked(scratch, layer(entry))
-    except (OSError, BadImage):
+    except OSError, BadImage:
         return False
     unpacked(tree, layer(entry))
     return True

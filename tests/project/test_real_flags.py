@@ -68,7 +68,7 @@ def test_every_default_is_accepted(program: str) -> None:
     for flag in given:
         try:
             CONFIGURATIONS.get(program, id)(flags.parse_or_raise([flag]))
-        except (FlagError, proxy_file.ConfigError, kubelet_file.ConfigurationError):
+        except FlagError, proxy_file.ConfigError, kubelet_file.ConfigurationError:
             refused.append(flag)
     assert len(given) > 15
     assert refused == []

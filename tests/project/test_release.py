@@ -34,7 +34,9 @@ def test_a_dry_run_of_make_only_prints_its_tests(target: str) -> None:
 
 
 def test_the_package_and_the_workflows_name_the_python_of_the_checkout() -> None:
-    required = SpecifierSet(tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["requires-python"])
+    required = SpecifierSet(
+        tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["requires-python"]
+    )
     assert list(required.filter(f"3.{minor}" for minor in range(30))) == [environment.VERSION]
     assert f"python:{environment.VERSION}-" in (ROOT / ".github/workflows/run.yaml").read_text()
 

@@ -34,7 +34,7 @@ def is_ready(port: int, dns: int) -> bool:
     try:
         socket.create_connection(("127.0.0.1", dns), timeout=30).close()
         return httpx.get(f"http://127.0.0.1:{port}/ready", trust_env=False).status_code == 200
-    except (ConnectionError, httpx.TransportError):
+    except ConnectionError, httpx.TransportError:
         return False
 
 

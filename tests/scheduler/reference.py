@@ -71,7 +71,7 @@ def expression_matches(item: Object, labels: dict[str, str]) -> bool:
         return key not in labels
     try:
         have, bound = int(labels[key]), int(values[0])
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return False
     return have > bound if operator == "Gt" else have < bound
 

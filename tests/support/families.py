@@ -5,13 +5,11 @@ from __future__ import annotations
 import dataclasses
 import ipaddress
 import re
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import pytest
 
 from kubeproxy.family import FAMILIES, IPV4, IPFamily
-
-T = TypeVar("T")
 
 both_families = pytest.mark.parametrize("family", FAMILIES, ids=lambda family: family.name)
 
@@ -20,7 +18,7 @@ _ADDRESS = re.compile(r"(?<![\d.])(?P<ip>(?:\d+\.){3}\d++)(?!\.)(?:/(?P<length>\
 _SWAPPED = {"IPv4": "IPv6", "IPv6": "IPv4", "::/0": "0.0.0.0/0", "0.0.0.0/0": "::/0"}
 
 
-def translated(family: IPFamily, value: T) -> T:
+def translated[T](family: IPFamily, value: T) -> T:
     """Copy a value with all its addresses and ranges in this family: 10.0.0.1 becomes fd00::a00:8001."""
     return value if family is IPV4 else cast(T, _in_ipv6(value))
 

@@ -65,7 +65,7 @@ def _has_seccomp_profile() -> bool:
 def _succeeds(command: list[str], account: int | None = None) -> bool:
     try:
         subprocess.run(command, user=account, group=account, capture_output=True, timeout=60, check=True)
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return False
     return True
 

@@ -45,7 +45,7 @@ class Pattern(NamedTuple):
         return cls(match["kind"].lower(), match["namespace"] or "*", match["name"])
 
     def matches(self, ref: Ref) -> bool:
-        return all(map(fnmatchcase, (ref.kind.lower(), ref.namespace, ref.name), self))
+        return all(map(fnmatchcase, (ref.kind.lower(), ref.namespace, ref.name), self, strict=True))
 
 
 @dataclass(frozen=True)

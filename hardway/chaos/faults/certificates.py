@@ -65,7 +65,7 @@ def _is_forged(file: Path, pki: Path, stem: str) -> bool:
     """Return True if a file has a certificate that `forge` could have made, or was not written completely."""
     try:
         found, real = load_certificate(file), load_certificate(pki / f"{stem}.pem")
-    except (PKIError, OSError):
+    except PKIError, OSError:
         return True
     authorities = (load_certificate(pki / f"{name}.pem") for name in layout.AUTHORITIES)
     is_trusted = any(chain_flaw(found, authority) is None for authority in authorities)

@@ -50,7 +50,7 @@ def is_small(cluster: Cluster, host: str) -> bool:
     try:
         where = data(cluster, host)
         return where.stat().st_dev != where.parent.stat().st_dev
-    except (OSError, HostDown):
+    except OSError, HostDown:
         return False
 
 
@@ -64,7 +64,7 @@ def _has_filter(cluster: Cluster, host: str) -> bool:
     try:
         pid = cluster.control(host).units()[UNIT].pid
         status = (cluster.root(host) / "proc" / str(pid) / "status").read_text()
-    except (OSError, HostDown):
+    except OSError, HostDown:
         return False
     return "\nSeccomp:\t2\n" in status
 

@@ -16,7 +16,7 @@ import signal
 import stat
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from apimachinery import atomicfile
 from componentbase import wellknown
@@ -30,7 +30,6 @@ from hardway.chaos.targets import Target
 ETCDCTL_TIMEOUT = 30.0
 CHANGE_TIMEOUT = 30.0
 CHANGE_INTERVAL = 1.0
-T = TypeVar("T")
 
 
 def etcdctl(cluster: Cluster, endpoints: Sequence[str], *arguments: str) -> str:
@@ -49,7 +48,7 @@ def etcdctl(cluster: Cluster, endpoints: Sequence[str], *arguments: str) -> str:
     )
 
 
-def _retry(request: Callable[[], T]) -> T:
+def _retry[T](request: Callable[[], T]) -> T:
     """Retry an etcd request, because etcd rejects requests during an election or after a member rejoins."""
     return polling.retry(request, FaultError, CHANGE_TIMEOUT, CHANGE_INTERVAL)
 

@@ -118,7 +118,7 @@ class Load:
             if error.code >= 500:
                 self.counters.unknown(name, number)
             return False
-        except (ConnectionFailed, TimeoutError):
+        except ConnectionFailed, TimeoutError:
             self.counters.unknown(name, number)
             return False
         self._versions[name] = written["metadata"]["resourceVersion"]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from apimachinery import errors
 from componentbase import tasks
@@ -13,10 +13,9 @@ from kubeclient.resources import GVR
 from kubeclient.rest import ConnectionFailed, RestClient
 
 TIMEOUT = 90.0
-T = TypeVar("T")
 
 
-async def insist(request: Callable[[], Awaitable[T]]) -> T:
+async def insist[T](request: Callable[[], Awaitable[T]]) -> T:
     """Retry a request with back-off after connection errors, 429 and 5xx responses.
 
     Raises StatusError for other 4xx responses, and TimeoutError after TIMEOUT seconds.
@@ -35,7 +34,7 @@ async def insist(request: Callable[[], Awaitable[T]]) -> T:
 
 
 async def create(
-    client: RestClient, gvr: GVR, obj: dict[str, Any], namespace: str | None = None
+    client: RestClient, gvr: GVR[dict[str, Any]], obj: dict[str, Any], namespace: str | None = None
 ) -> dict[str, Any]:
     """Create an object, retrying on transient errors.
 

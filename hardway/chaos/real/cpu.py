@@ -55,7 +55,7 @@ class Meter:
             if host not in self._roots or not self._roots[host].exists():
                 self._roots[host] = self._cluster.root(host)
             return list(self._roots[host].glob("proc/[0-9]*/task/*/schedstat"))
-        except (HostDown, OSError):
+        except HostDown, OSError:
             return []
 
 

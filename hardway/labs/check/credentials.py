@@ -215,7 +215,7 @@ def _kubeconfig_problem(root: Path, inventory: Inventory, name: str, file: Path)
         return f"its client certificate is not {stem}.pem ({problem})"
     try:
         key = serialization.load_pem_private_key(found.key_pem or b"", password=None)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return f"has no client key, must have {stem}-key.pem"
     return None if key.public_key() == chain[0].public_key() else f"its client key is not {stem}-key.pem"
 

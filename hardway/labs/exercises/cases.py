@@ -7,9 +7,7 @@ import inspect
 import itertools
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import TypeVar, cast
-
-T = TypeVar("T")
+from typing import cast
 
 
 class BrokenRule(Exception):
@@ -64,7 +62,7 @@ def _size(value: object) -> int:
     return bool(value)
 
 
-def as_received(value: T) -> T:
+def as_received[T](value: T) -> T:
     """Copy a value through JSON, as if it had arrived over the network.
 
     Strings and large numbers stay equal but become new objects, which exposes comparisons with `is`.
@@ -82,13 +80,13 @@ def combinations(check: Callable[..., None], **choices: Iterable[object]) -> Ite
         yield Case(check, dict(zip(choices, values, strict=True)))
 
 
-def sequences(items: Sequence[T], longest: int, *, shortest: int = 0) -> list[list[T]]:
+def sequences[T](items: Sequence[T], longest: int, *, shortest: int = 0) -> list[list[T]]:
     """Return all lists of `shortest` to `longest` of these items, in any order and with repetition."""
     lengths = range(shortest, longest + 1)
     return [list(chosen) for length in lengths for chosen in itertools.product(items, repeat=length)]
 
 
-def multisets(items: Sequence[T], longest: int, *, shortest: int = 0) -> list[list[T]]:
+def multisets[T](items: Sequence[T], longest: int, *, shortest: int = 0) -> list[list[T]]:
     """Return all lists of `shortest` to `longest` of these items, in the given order and with repetition."""
     lengths = range(shortest, longest + 1)
     choose = itertools.combinations_with_replacement

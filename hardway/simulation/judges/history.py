@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, cast
 
 from apimachinery import objects as o
-from apimachinery.objects import AnyObject, Object, ObjectT
+from apimachinery.objects import AnyObject, Object
 from hardway.simulation.changes import Change
 from kubeproxy.rules import RuleSet
 
@@ -220,7 +220,9 @@ class History:
         changes = self.recent_changes(obj["kind"], seconds)
         return [change for change in changes if o.uid(change.object) == o.uid(obj)]
 
-    def recent_versions(self, obj: ObjectT, seconds: float | None = None) -> list[ObjectT]:
+    def recent_versions[ObjectT: AnyObject](
+        self, obj: ObjectT, seconds: float | None = None
+    ) -> list[ObjectT]:
         """Return the versions of an object that the writer may have seen."""
         changes = self.recent_changes_of(obj, seconds)
         return [obj, *(cast("ObjectT", change.old) for change in changes if change.old)]

@@ -16,12 +16,10 @@ import math
 from collections.abc import AsyncGenerator, Callable
 from contextvars import Context
 from random import Random
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from componentbase.virtualtime import EPOCH, BaseVirtualLoop, VirtualClock
 from hardway.simulation.machine.timeline import Timeline
-
-T = TypeVar("T")
 
 ITERATIONS_PER_TURN: Final = 8  # consecutive iterations of one process make better use of CPU caches
 TURN_SECONDS: Final = 50e-6
@@ -207,7 +205,7 @@ class SteppedLoop(BaseVirtualLoop):
         task.add_done_callback(self.tasks.pop)
         return task
 
-    def run_in_executor(  # type: ignore[override]
+    def run_in_executor[T](  # type: ignore[override]
         self, executor: Any, func: Callable[..., T], *args: Any
     ) -> asyncio.Future[T]:
         """Run a thread pool job immediately, and deliver its result after its simulated duration."""

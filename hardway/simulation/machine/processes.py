@@ -24,7 +24,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from types import FrameType
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from hardway.simulation.machine.disk import Disk
 from hardway.simulation.machine.files import Files
@@ -34,8 +34,6 @@ from hardway.simulation.machine.socketloop import SocketLoop
 from hardway.simulation.machine.tcp import Socket
 from hardway.simulation.machine.timeline import Timeline
 from hardway.simulation.machine.tls import Handshakes
-
-T = TypeVar("T")
 
 USER: Final = "user"
 """The name of the host and the process that run the simulation's main function."""
@@ -91,7 +89,7 @@ class Process:
         """Return True if a blocking call has moved the process's clock ahead of the timeline."""
         return self.clock.blocked_until > self._machine.timeline.now
 
-    def start(self, main: Callable[[], Awaitable[T]]) -> asyncio.Task[T]:
+    def start[T](self, main: Callable[[], Awaitable[T]]) -> asyncio.Task[T]:
         async def call_main() -> T:
             return await main()
 
@@ -189,7 +187,7 @@ class Machine:
 
     # -- running
 
-    def run(self, main: Callable[[], Awaitable[T]]) -> T:
+    def run[T](self, main: Callable[[], Awaitable[T]]) -> T:
         """Run `main` as the user's process, then stop all processes and return its result.
 
         Raises Stuck if a process is in an infinite loop.

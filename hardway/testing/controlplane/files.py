@@ -191,7 +191,7 @@ def lock(path: Path, kind: int) -> IO[str] | None:
         fcntl.flock(file, kind)
         if os.fstat(file.fileno()).st_ino == path.stat().st_ino:
             return file
-    except (BlockingIOError, FileNotFoundError):
+    except BlockingIOError, FileNotFoundError:
         pass
     except BaseException:
         file.close()

@@ -37,7 +37,7 @@ def decode(body: bytes) -> dict[str, Any]:
     """Decode a JSON or protobuf body into an object. Return {} if it does not contain one."""
     try:
         found = protobuf.read(body) if body.startswith(protobuf.MAGIC) else orjson.loads(body)
-    except (ValueError, errors.StatusError):
+    except ValueError, errors.StatusError:
         return {}
     return found if isinstance(found, dict) else {}
 

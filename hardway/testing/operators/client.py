@@ -52,7 +52,8 @@ class Client:
 
     def activity(self, start: int = 0) -> Activity:
         found = self._proxy.call("GET", f"{self._control}/requests?from={start}")
-        return Activity(**found | {"requests": [Request(**each) for each in found["requests"]]})
+        found["requests"] = [Request(**each) for each in found["requests"]]
+        return Activity(**found)
 
     def requests(self) -> list[Request]:
         """Return the client's requests so far, in the order in which they were answered."""

@@ -59,7 +59,8 @@ class _Probe:
 
     @property
     def handler(self) -> Object:
-        return next(self.spec[each] for each in HANDLERS if each in self.spec)
+        handler: Object = next(self.spec[each] for each in HANDLERS if each in self.spec)
+        return handler
 
     @property
     def port(self) -> int:

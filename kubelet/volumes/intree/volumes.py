@@ -15,7 +15,7 @@ import threading
 from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from weakref import WeakValueDictionary
 
 import orjson
@@ -36,7 +36,6 @@ from kubelet.volumes.states import Disk, Mount, Target, unidentified_name
 
 log = logging.getLogger(__name__)
 
-Result = TypeVar("Result")
 RECORD_VERSION = 1
 OWNERSHIP_SECONDS = 86_400.0  # millions of files take long, and a second attempt would begin anew
 USAGE_SECONDS = 2.0  # after which a volume's server counts as silent
@@ -260,7 +259,7 @@ class InTreeVolumes:
         with self._guard:
             return self._locks.setdefault(name, threading.Lock())
 
-    async def _in_thread(self, target: Target, purpose: str, work: Callable[[], Result]) -> Result:
+    async def _in_thread[Result](self, target: Target, purpose: str, work: Callable[[], Result]) -> Result:
         return await self._blocking.call(f"{target.uid}/{target.name}", f"{purpose} of {target.name}", work)
 
 

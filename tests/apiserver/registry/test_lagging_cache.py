@@ -39,7 +39,7 @@ class LaggingStore(MemoryStore):
         self.flowing = asyncio.Event()
         self.flowing.set()
 
-    async def watch(self, start: int) -> AsyncGenerator[Batch, None]:
+    async def watch(self, start: int) -> AsyncGenerator[Batch]:
         async for batch in super().watch(start):
             while not self.flowing.is_set():
                 await self.flowing.wait()

@@ -51,7 +51,7 @@ class Shaky(MemoryStore):
         self.reference.record(change)
         super()._record(change)
 
-    async def watch(self, start: int) -> AsyncGenerator[Batch, None]:
+    async def watch(self, start: int) -> AsyncGenerator[Batch]:
         async for batch in super().watch(start):
             yield batch
             if not self.steady and self.rng.random() < 0.05:
@@ -219,7 +219,7 @@ class Follower:
         self._done = any(item.name.endswith(SENTINEL) for item in items)
         return revision
 
-    async def _some(self, position: int) -> AsyncGenerator[tuple[str, Object], None]:
+    async def _some(self, position: int) -> AsyncGenerator[tuple[str, Object]]:
         """The first few events of a watch. The connection may close between any two of them."""
         assert KIND is not None
         server = self._api.server

@@ -73,7 +73,7 @@ class MemoryStore:
         self._record(Change(key, None, self.revision))
         return self.revision
 
-    async def watch(self, start: int) -> AsyncGenerator[Batch, None]:
+    async def watch(self, start: int) -> AsyncGenerator[Batch]:
         if start <= self._compacted:
             raise Compacted(start)
         position = next((i for i, c in enumerate(self._history) if c.revision >= start), len(self._history))

@@ -88,7 +88,7 @@ def test_nonsense_is_refused_by_name(blocks: list[bytes]) -> None:
     for each in blocks:
         try:
             decoder.decode(each)
-        except (HpackError, HeaderListTooLarge):
+        except HpackError, HeaderListTooLarge:
             return
 
 

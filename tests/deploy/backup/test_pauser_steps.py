@@ -58,7 +58,7 @@ class Host:
     def pause(self, given: bytes, *, ends: bool) -> int:
         """Run a pause whose input has these bytes, and whose time for further ones is over at once."""
         with contextlib.ExitStack() as stack:
-            reader, writer = map(stack.enter_context, map(io.FileIO, os.pipe(), "rw"))
+            reader, writer = map(stack.enter_context, map(io.FileIO, os.pipe(), "rw", strict=False))
             writer.write(given)
             if ends:
                 writer.close()

@@ -76,7 +76,7 @@ def test_a_damaged_message_is_a_message_or_refused() -> None:
             continue  # an index that does not fit
         try:
             wire.decode_message(damaged(encoded, chance) if encoded else b"\xff")
-        except (DecodeError, ValueError):
+        except DecodeError, ValueError:
             refused += 1
     assert refused > 300
 

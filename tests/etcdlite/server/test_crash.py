@@ -31,7 +31,7 @@ def test_acknowledged_writes_survive_kill(tmp_path: Path) -> None:
                     key, value = b"/w/%d/%d/%d" % (life, writer, number), b"%d" % number
                     try:
                         await client.put(key, value)
-                    except (OutcomeUnknown, Unavailable):
+                    except OutcomeUnknown, Unavailable:
                         return
                     acknowledged[key] = value
                     number += 1
@@ -133,7 +133,7 @@ async def _kill_leader(members: list[MemberProcess]) -> float:
                 key, value, begun = b"/c/%d/%d" % (writer, number), b"%d" % number, time.monotonic()
                 try:
                     await client.put(key, value)
-                except (OutcomeUnknown, Unavailable, RequestFailed):
+                except OutcomeUnknown, Unavailable, RequestFailed:
                     continue
                 longest = max(longest, time.monotonic() - begun)
                 acknowledged[key] = value

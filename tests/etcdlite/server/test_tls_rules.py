@@ -62,7 +62,7 @@ def visit(url: str, context: ssl.SSLContext) -> tuple[str, bytes] | None:
                 found = secure.cipher()[0], secure.getpeercert(binary_form=True)
                 secure.sendall(PREFACE + bytes.fromhex("000000040000000000"))
                 return found if secure.recv(1) else None
-        except (ssl.SSLError, ConnectionError):
+        except ssl.SSLError, ConnectionError:
             return None
 
 

@@ -214,7 +214,7 @@ def test_what_a_start_has_read_survives_a_loss_of_power(crash_after: int, failin
     try:
         for i in range(1, 30):
             wal.append([entry(i, 1, b"x" * 50)], hard(1, i - 1), None)
-    except (Crash, OSError):
+    except Crash, OSError:
         pass
     disk.exit()
     if disk.failing:  # now it is the start whose sync fails

@@ -30,7 +30,7 @@ class Solution:
 def read(file: Path) -> Solution:
     text = file.read_text()
     first, *rest = re.split(r"^# on (\S+)\n", text, flags=re.MULTILINE)
-    steps = (Step(first), *map(Step, rest[1::2], rest[::2]))
+    steps = (Step(first), *map(Step, rest[1::2], rest[::2], strict=False))
     refusal = re.search(r"^# refused: (.+)", text, re.MULTILINE)
     return Solution(file.parent.name, file.stem, steps, refusal[1] if refusal else "")
 

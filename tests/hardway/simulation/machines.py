@@ -5,15 +5,12 @@ from __future__ import annotations
 import tempfile
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import TypeVar
 
 from hardway.simulation.machine import patches
 from hardway.simulation.machine.processes import Machine, Process
 
-T = TypeVar("T")
 
-
-def run(main: Callable[[Machine], Awaitable[T]], seed: int = 0) -> T:
+def run[T](main: Callable[[Machine], Awaitable[T]], seed: int = 0) -> T:
     with tempfile.TemporaryDirectory() as folder:
         machine = Machine(seed, Path(folder))
         machine.add_host("a", "10.0.0.1")

@@ -154,7 +154,11 @@ def matches(pattern: Any, value: Any) -> bool:
         return value is not None and all(matches(p, _child(value, str(k))) for k, p in pattern.items())
     if isinstance(pattern, list):
         items = value or []
-        return isinstance(items, list) and len(items) == len(pattern) and all(map(matches, pattern, items))
+        return (
+            isinstance(items, list)
+            and len(items) == len(pattern)
+            and all(map(matches, pattern, items, strict=True))
+        )
     if isinstance(pattern, str):
         return _matches_text(pattern, value)
     return bool(pattern == value or (value is None and not pattern))

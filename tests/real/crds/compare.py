@@ -82,7 +82,7 @@ class Servers:
             return await asyncio.gather(play_all(self.ours, all_cases), play_all(self.real, all_cases))
 
         ours, real = asyncio.run(play_on_both())
-        return list(filter(None, map(self._lasting_difference, all_cases, ours, real)))
+        return list(filter(None, map(self._lasting_difference, all_cases, ours, real, strict=True)))
 
     def _lasting_difference(self, case: Object, ours: list[Object], real: list[Object]) -> Difference | None:
         """A difference does not count if the real server gives our response when it is asked again.

@@ -126,7 +126,7 @@ class Store:
         if revision < self.compacted:
             raise errors.gone(f"too old resource version: {revision} ({self.compacted})")
 
-    async def _stream(self, watch: Watch) -> AsyncGenerator[bytes, None]:
+    async def _stream(self, watch: Watch) -> AsyncGenerator[bytes]:
         self.open_watches.append(watch)
         try:
             while watch.is_open and watch.selection.gvr[:3] in self.kinds:

@@ -42,7 +42,7 @@ class Verbs(Store):
             metadata["continue"] = f"{revision}:{page[-1]}"
         return {"kind": f"{selection.gvr.kind}List", "metadata": metadata, "items": [found[p] for p in page]}
 
-    def _watch(self, selection: Selection, query: dict[str, str]) -> AsyncGenerator[bytes, None]:
+    def _watch(self, selection: Selection, query: dict[str, str]) -> AsyncGenerator[bytes]:
         since = int(query.get("resourceVersion", 0))
         self._require_history(since)
         return self._stream(Watch(selection, since, self.history))

@@ -71,7 +71,7 @@ def read_rule(path: str | Path) -> Rule:
     try:
         document = json.loads(Path(path).read_bytes())
         return Rule(float(document.get("delay", 0.0)), int(document.get("error", 0)))
-    except (FileNotFoundError, ValueError, AttributeError):
+    except FileNotFoundError, ValueError, AttributeError:
         return Rule()
 
 

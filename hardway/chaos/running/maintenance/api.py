@@ -7,7 +7,7 @@ import functools
 import time
 from collections.abc import Callable, Coroutine
 from http import HTTPStatus
-from typing import Any, TypeVar
+from typing import Any
 
 from apimachinery.objects import Object
 from hardway.chaos.load.setup import insist
@@ -19,10 +19,8 @@ from kubeclient.manager.loops import ignore_not_found
 from kubeclient.resources import GVR
 from kubeclient.rest import RestClient
 
-T = TypeVar("T")
 
-
-async def ask(client: RestClient, question: Callable[[ClusterState], T]) -> T:
+async def ask[T](client: RestClient, question: Callable[[ClusterState], T]) -> T:
     """Evaluate a `hardway.why` query, fetching the objects that it needs until none is missing.
 
     Raises TimeoutError if the API server does not respond.
@@ -55,7 +53,7 @@ async def list_all(client: RestClient, resource: GVR, namespace: str) -> list[Ob
     return [{**item, "apiVersion": resource.api_version, "kind": resource.kind} for item in listed["items"]]
 
 
-async def uninterrupted(work: Coroutine[Any, Any, T]) -> T:
+async def uninterrupted[T](work: Coroutine[Any, Any, T]) -> T:
     """Run `work` to completion even if the caller is cancelled.
 
     Otherwise a write could reach the API server after the attempt to undo it.

@@ -66,7 +66,7 @@ def test_faults_lie_at_their_times_and_their_labels_never_overlap(run):
     assert [each.kind for each in bars] == ["fault", "fault", "failed", "fault"]
     assert [each[2:4] for each in drawing.boxes("band")] == [(11, 31), (21, 21.3), (81, 82)]
     labels = ["kill c0 (20.0 s)", "kill c1 (0.0 s)", "kill c2 (failed)", "kill 12 targets (1.0 s)"]
-    assert all(map(drawing.is_level, bars, labels))
+    assert all(map(drawing.is_level, bars, labels, strict=True))
     assert [each.top - bars[0].top for each in bars] == [0, 20, 40, 0]
     lefts = [float(drawing.texts[each].get("x")) for each in labels]
     assert lefts == [255, 355, 395, timeline.WIDTH - timeline.LETTER * len(labels[-1])]
@@ -92,7 +92,7 @@ def test_a_leader_gets_the_longest_label_that_fits(run):
     ]
     labels = [each.text for each in drawing.root.iter("text") if each.get("class") == "on"]
     assert labels == ["ctrl-0, term 1", "ctrl-1", "…-2"]
-    assert all(map(drawing.is_level, bars, labels))
+    assert all(map(drawing.is_level, bars, labels, strict=True))
     assert drawing.is_level(bars[0], "leader")
 
 
@@ -112,7 +112,7 @@ def test_each_member_and_each_worker_has_a_row_of_its_own(run):
         ("bad", "w1: no response", 2, 4),
     ]
     rows = [each for each in drawing.boxes("good") if not each.title]
-    assert all(map(drawing.is_level, rows, ["c0", "thirteen-long", "…urteen-longs"]))
+    assert all(map(drawing.is_level, rows, ["c0", "thirteen-long", "…urteen-longs"], strict=True))
     assert [each.top - above.top - above.height for above, each in pairwise(rows)] == [2, 2]
     assert {each[4:] for each in drawing.boxes(title="thirteen-long: ")} == {rows[1][4:]}
     assert all(

@@ -8,7 +8,6 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 import yaml
 
@@ -22,7 +21,6 @@ from tests.real.control.histories.generate import Action, Row
 from tests.real.control.plane import SIDES
 from tests.real.control.session import SHARED, Failed, Session
 
-T = TypeVar("T")
 CONCURRENCY = 25
 QUIET = 2.0
 """Seconds without a change after which equal sides are at rest. The real Job controller waits for 1 s."""
@@ -141,7 +139,7 @@ async def play(runners: Sequence[runner.Runner], actions: Sequence[Action]) -> D
         await asyncio.gather(steps.clean_up(ours), steps.clean_up(real))
 
 
-async def shrink(items: Sequence[T], fails: Callable[[Sequence[T]], Awaitable[bool]]) -> list[T]:
+async def shrink[T](items: Sequence[T], fails: Callable[[Sequence[T]], Awaitable[bool]]) -> list[T]:
     """Leave out items, except the first, as long as the rest still fails."""
     kept = list(items)
     for position in reversed(range(1, len(kept))):
