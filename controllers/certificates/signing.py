@@ -86,18 +86,17 @@ def requested(csr: CertificateSigningRequest, request: x509.CertificateSigningRe
     def names(oid: ObjectIdentifier) -> tuple[str, ...]:
         return tuple(str(a.value) for a in request.subject.get_attributes_for_oid(oid))
 
-    try:
-        found = request.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except x509.ExtensionNotFound:
-        found = x509.SubjectAlternativeName([])
+    def alternatives(kind: type[x509.GeneralName]) -> tuple[str, ...]:
+        return tuple(str(name.value) for name in _alternative_names(request) if isinstance(name, kind))
+
     common = names(NameOID.COMMON_NAME)
     return Requested(
         common[-1] if common else "",  # the one that authentication takes
         names(NameOID.ORGANIZATION_NAME),
-        tuple(found.get_values_for_type(x509.DNSName)),
-        tuple(str(ip) for ip in found.get_values_for_type(x509.IPAddress)),
-        tuple(found.get_values_for_type(x509.RFC822Name)),
-        tuple(found.get_values_for_type(x509.UniformResourceIdentifier)),
+        alternatives(x509.DNSName),
+        alternatives(x509.IPAddress),
+        alternatives(x509.RFC822Name),
+        alternatives(x509.UniformResourceIdentifier),
         frozenset(o.spec(csr).get("usages") or ()),
     )
 
