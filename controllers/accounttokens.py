@@ -53,7 +53,7 @@ def sign(account: ServiceAccount, secret: Secret, key: Key) -> str:
     )
     kid = base64.urlsafe_b64encode(hashlib.sha256(public).digest()).rstrip(b"=").decode()
     method = _CURVES[key.curve.key_size] if isinstance(key, ec.EllipticCurvePrivateKey) else "RS256"
-    return jwt.encode(claims, key, method, {"kid": kid})
+    return jwt.encode(claims, jwt.Key.load(key, method), headers={"kid": kid})
 
 
 def completed(secret: Secret, account: ServiceAccount, key: Key, ca_pem: str) -> Secret | None:

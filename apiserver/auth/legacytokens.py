@@ -16,7 +16,7 @@ from typing import Any
 
 from apimachinery.objects import Object, is_terminating
 from apimachinery.scheme import Kind
-from apiserver.auth.tokens import OTHER_KEY, Keyring, algorithm, refusal_log
+from apiserver.auth.tokens import OTHER_KEY, Keyring, for_jwt, refusal_log
 from apiserver.registry.call import Call
 from apiserver.registry.registry import Registry
 from apiserver.request.user import LOOPBACK, User, service_account
@@ -92,9 +92,7 @@ class LegacyTokens:
 
         for _, key, _ in self._keys.all():
             try:
-                return jwt.decode(
-                    token, key, [algorithm(key)], issuer=ISSUER, options={"require": ["iss", "sub"]}
-                )
+                return jwt.decode(token, for_jwt(key), issuer=ISSUER, options={"require": ["iss", "sub"]})
             except jwt.InvalidTokenError:
                 continue
         with contextlib.suppress(jwt.InvalidTokenError):

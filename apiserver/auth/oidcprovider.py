@@ -89,9 +89,8 @@ class Provider:
             return False
         for key_id, key, _ in self._keys:
             if header.get("kid", "") in ("", key_id):
-                # PyJWT raises TypeError for a key of another algorithm.
-                with contextlib.suppress(jwt.PyJWTError, TypeError, ValueError):
-                    jwt.api_jws.decode(token, key, algorithms)
+                with contextlib.suppress(jwt.PyJWTError):  # also for a key of another algorithm
+                    jwt.api_jws.decode(token, jwt.Key.load(key, header["alg"]))
                     return True
         if self in own_responses() or time.monotonic() < self._fresh_until:
             return False

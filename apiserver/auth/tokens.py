@@ -16,7 +16,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
@@ -25,6 +25,9 @@ from apimachinery import objects as o
 from apiserver.auth.pending import Pending
 from apiserver.request.user import EXTRA_CREDENTIAL, User, service_account
 from componentbase.log import Limited
+
+if TYPE_CHECKING:
+    import jwt
 
 PrivateKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 PublicKey = ec.EllipticCurvePublicKey | rsa.RSAPublicKey
@@ -115,6 +118,13 @@ def algorithm(key: PublicKey | PrivateKey) -> str:
     return "RS256"
 
 
+def for_jwt(key: PublicKey | PrivateKey) -> jwt.Key:
+    """The key, bound to the one algorithm with which it signs or verifies."""
+    import jwt
+
+    return jwt.Key.load(key, algorithm(key))
+
+
 class KnownKey(NamedTuple):
     """A key that verifies tokens. A hidden one is not published, because it signs none."""
 
@@ -151,7 +161,7 @@ def signed_with(key: PrivateKey) -> Sign:
     async def sign(claims: Mapping[str, Any]) -> str:
         import jwt
 
-        return jwt.encode(dict(claims), key, algorithm(key), headers)
+        return jwt.encode(dict(claims), for_jwt(key), headers=headers)
 
     return sign
 
@@ -267,9 +277,7 @@ class Verifier:
 
         for _, key, _ in self._keys.all():
             try:
-                claims = jwt.decode(
-                    token, key, [algorithm(key)], issuer=self._issuers, options={"verify_aud": False}
-                )
+                claims = jwt.decode(token, for_jwt(key), issuer=self._issuers, options={"verify_aud": False})
             except jwt.InvalidTokenError:
                 continue
             found = claims.get("aud") or ()
@@ -307,8 +315,7 @@ class Verifier:
             try:
                 return jwt.decode(
                     token,
-                    key,
-                    [algorithm(key)],
+                    for_jwt(key),
                     audience=list(audiences),
                     issuer=self._issuers,
                     leeway=LEEWAY,

@@ -30,10 +30,10 @@ def test_the_signature_is_a_detached_jws_over_the_content() -> None:
     payload = base64.urlsafe_b64encode(KUBECONFIG.encode()).rstrip(b"=").decode()
     whole = f"{header}.{payload}.{signature}"
     assert jwt.get_unverified_header(whole) == {"alg": "HS256", "kid": "abcdef"}
-    found = jwt.api_jws.PyJWS().decode(whole, VALUE, algorithms=["HS256"])
+    found = jwt.api_jws.PyJWS().decode(whole, jwt.Key.load(VALUE, "HS256"))
     assert found == KUBECONFIG.encode()
     with pytest.raises(jwt.InvalidSignatureError):
-        jwt.api_jws.PyJWS().decode(whole, "another" * 5, algorithms=["HS256"])
+        jwt.api_jws.PyJWS().decode(whole, jwt.Key.load("another" * 5, "HS256"))
 
 
 @pytest.mark.parametrize(

@@ -248,7 +248,7 @@ def test_a_secret_gets_its_token_and_goes_with_its_account(tmp_path: Path) -> No
             assert found is not None
             data = {name: base64.b64decode(value) for name, value in found["data"].items()}
             assert (data["ca.crt"], data["namespace"]) == (b"PEM", b"default")
-            claims = jwt.decode(data["token"], KEY.public_key(), ["ES256"])
+            claims = jwt.decode(data["token"], jwt.Key.load(KEY.public_key(), "ES256"))
             assert claims["sub"] == "system:serviceaccount:default:robot"
             assert claims["kubernetes.io/serviceaccount/service-account.uid"] == o.uid(account)
             assert claims["kubernetes.io/serviceaccount/secret.name"] == "s"

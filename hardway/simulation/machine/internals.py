@@ -22,11 +22,11 @@ class LibraryChanged(ValueError):
 
 
 def _tokens_follow_the_patched_clock() -> bool:
-    key = "k" * 32
-    expired = jwt.encode({"exp": 2}, key, algorithm="HS256")
+    key = jwt.Key.load("k" * 32, "HS256")
+    expired = jwt.encode({"exp": 2}, key)
     with mock.patch("jwt.api_jwt.datetime") as clock:
         clock.now.return_value = datetime.fromtimestamp(1, UTC)
-        return jwt.decode(expired, key, algorithms=["HS256"]) == {"exp": 2}
+        return jwt.decode(expired, key) == {"exp": 2}
 
 
 def _metrics_follow_the_patched_values() -> bool:
@@ -57,5 +57,5 @@ def _require(library: str, tested_version: str, works: Callable[[], bool]) -> No
 @functools.cache
 def check() -> None:
     """Raise LibraryChanged if a patch has no effect on the installed version of its library."""
-    _require("pyjwt", "2.15.1", _tokens_follow_the_patched_clock)
-    _require("prometheus-client", "0.26.0", _metrics_follow_the_patched_values)
+    _require("pyjwt", "2.16.0", _tokens_follow_the_patched_clock)
+    _require("prometheus-client", "0.27.0", _metrics_follow_the_patched_values)

@@ -32,7 +32,7 @@ def token(key: Any = KEY, **changed: str) -> str:
         f"{CLAIMS}secret.name": "s",
         **changed,
     }
-    return jwt.encode(claims, key, tokens.algorithm(key))
+    return jwt.encode(claims, tokens.for_jwt(key))
 
 
 def secret(held: str) -> Object:

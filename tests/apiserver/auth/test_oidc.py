@@ -132,7 +132,7 @@ class Provider:
 
 def signed(key: str, key_id: str, **changes: object) -> str:
     claims = {"iss": URL, "aud": ["b", "c"], "sub": "alice", "exp": 2**33, **changes}
-    return jwt.encode(claims, KEYS[key], "ES256", {"kid": key_id} if key_id else {})
+    return jwt.encode(claims, jwt.Key.load(KEYS[key], "ES256"), headers={"kid": key_id} if key_id else {})
 
 
 @pytest.mark.parametrize(
@@ -258,7 +258,8 @@ def test_the_clock_of_the_issuer_may_be_ahead(claim: str, seconds_ahead: int, ac
 
 
 def test_a_token_whose_algorithm_does_not_fit_its_key_is_refused() -> None:
-    token = jwt.encode({"iss": URL}, rsa.generate_private_key(65537, 2048), "RS256", {"kid": "old"})
+    key = jwt.Key.load(rsa.generate_private_key(65537, 2048), "RS256")
+    token = jwt.encode({"iss": URL}, key, headers={"kid": "old"})
     assert virtualtime.run(decided(Provider().verifier.user, token)) is None
 
 

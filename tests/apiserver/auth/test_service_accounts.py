@@ -37,7 +37,7 @@ USERNAME = "system:serviceaccount:ns:account"
 def token(bound: Object | None = None, key_id: str = "", **changes: Any) -> str:
     private = {"namespace": "ns", "serviceaccount": ACCOUNT, **(bound or {})}
     claims = {"iss": "issuer", "sub": USERNAME, "aud": ["api"], "exp": 2**33, "kubernetes.io": private}
-    return jwt.encode(claims | changes, KEY, "ES256", {"kid": key_id} if key_id else {})
+    return jwt.encode(claims | changes, jwt.Key.load(KEY, "ES256"), headers={"kid": key_id} if key_id else {})
 
 
 def verifier(**options: Any) -> tokens.Verifier:

@@ -71,7 +71,7 @@ def token(**changes: Any) -> str:
     now = int(time.time())
     claims = {"iss": URL, "aud": "hardway", "sub": "alice", "iat": now, "exp": now + 600, "hd": "a.test"}
     claims |= {"roles": ["dev", "ops"], "id": "7", "team": "blue", **changes}
-    return jwt.encode(claims, KEY, "ES256", {"kid": "k"})
+    return jwt.encode(claims, jwt.Key.load(KEY, "ES256"), headers={"kid": "k"})
 
 
 def user_of(text: str, issuer: Issuer) -> User | None:

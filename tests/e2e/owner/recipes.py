@@ -100,7 +100,7 @@ def oidc(word: str) -> Recipe:
         "oidc-ca-file": "/etc/kubernetes/oidc-ca.pem",
     }
     claims = {"iss": ISSUER, "aud": "kubernetes", "sub": word, "email": user, "exp": int(time.time()) + 86400}
-    return Recipe(script, flags, _logs_in(jwt.encode(claims, key, "RS256"), user))
+    return Recipe(script, flags, _logs_in(jwt.encode(claims, jwt.Key.load(key, "RS256")), user))
 
 
 def second_certificate(word: str) -> Recipe:

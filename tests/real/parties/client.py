@@ -146,7 +146,7 @@ class Client:
         claims |= {"exp": 2**32, "iat": 1, "nbf": 1, "email": "a@b", "email_verified": True, "groups": ["a"]}
         faults = ("wrong type", "null", "absent", "repeated", "cut off") if case.party == "claims" else ()
         payload = self._parties.encode(case, Reply(claims, faults))
-        return self._log_in(jwt.api_jws.encode(payload, KEY, "RS256", {"kid": "a"}))
+        return self._log_in(jwt.api_jws.encode(payload, jwt.Key.load(KEY, "RS256"), headers={"kid": "a"}))
 
     def _extend(self, case: Case) -> httpx.Response:
         """Register an extension server for a moment. The documents that all clients share must stay valid."""
