@@ -22,6 +22,7 @@ from apimachinery.yamlnodes import Invalid, Node
 MAX_COPIED = 3 * 1024 * 1024  # characters of text in copies for aliases
 REPLACEMENT = "\ufffd"
 _MERGE = "<<"
+_TOO_DEEP = f"the document is nested deeper than {MAX_DEPTH} levels"
 
 _TAG = "tag:yaml.org,2002:"
 _STR, _INT, _FLOAT, _BOOL, _NULL = (_TAG + name for name in ("str", "int", "float", "bool", "null"))
@@ -58,6 +59,11 @@ def build(
     try:
         reader = _Reader(parser, for_api=for_api, undecoded=undecoded)
         return list(itertools.islice(reader.documents(), limit)), reader.duplicates
+    except yaml.MarkedYAMLError as error:
+        # libyaml reads ahead, so it can reach its own, higher limit first.
+        if error.problem == "exceeded maximum nesting depth" and error.problem_mark:
+            raise Invalid("", _TOO_DEEP, error.problem_mark.line + 1) from None
+        raise
     finally:
         parser.dispose()
 
@@ -140,7 +146,7 @@ class _Reader:
         elif kind is yaml.AliasEvent:
             return self._alias(event.anchor, line)
         elif len(self._path) >= MAX_DEPTH:
-            raise self._invalid(f"the document is nested deeper than {MAX_DEPTH} levels", line)
+            raise self._invalid(_TOO_DEEP, line)
         else:
             self._path.append(0)
             value = self._mapping() if kind is yaml.MappingStartEvent else self._list()
