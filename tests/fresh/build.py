@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import re
 import shutil
+import sys
 from pathlib import Path
 
+import environment
 from deploy.system import pinned
 from tests.e2e.cluster import run
 from tests.support.needs import ROOT
@@ -24,6 +26,16 @@ VARIABLES = (
 LOCAL_AUTHORITIES = Path("/usr/local/share/ca-certificates")
 MIRROR_SETTING = re.compile(r"^Acquire::(?:https?::|Check-|Retries).*\n", re.MULTILINE)
 TIMEOUT = 1800.0
+PYTHON = f"python{environment.VERSION}"
+
+
+def _add_python(root: Path) -> None:
+    """Install this machine's Python beside the system's older one, as a user does with uv or conda."""
+    prefix = Path(sys.base_prefix)
+    assert prefix != Path("/usr"), "a distribution's Python cannot be copied: use one of uv or conda"
+    shutil.copytree(prefix, root / prefix.relative_to("/"), symlinks=True, dirs_exist_ok=True)
+    if not (link := root / "usr/local/bin" / PYTHON).exists():
+        link.symlink_to(prefix / "bin" / PYTHON)
 
 
 def build(suite: str, root: Path) -> None:
@@ -42,6 +54,8 @@ def build(suite: str, root: Path) -> None:
     if LOCAL_AUTHORITIES.is_dir():
         shutil.copytree(LOCAL_AUTHORITIES, root / LOCAL_AUTHORITIES.relative_to("/"), dirs_exist_ok=True)
         run([*inside, "update-ca-certificates"])
+    if not (root / "usr/bin" / PYTHON).exists():
+        _add_python(root)
     run([*inside, "useradd", "--create-home", "--shell=/bin/bash", USER])
     (root / "etc/sudoers.d" / USER).write_text(
         f'Defaults env_keep += "{" ".join(VARIABLES)}"\n{USER} ALL=(ALL:ALL) NOPASSWD: ALL\n'

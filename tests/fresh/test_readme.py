@@ -111,7 +111,7 @@ def test_the_readme_works(system: str, capsys: pytest.CaptureFixture[str]) -> No
     began = time.monotonic()
     with terminal_of(folder) as terminal:
         assert not readme.paste(terminal, readme.Block(CLONE), BLOCK_TIMEOUT)
-        python = terminal.run("python3 --version", timeout=BLOCK_TIMEOUT).output.strip()
+        python = terminal.run(f"{build.PYTHON} --version", timeout=BLOCK_TIMEOUT).output.strip()
         page = (folder / "root/home" / build.USER / "hardway/README.md").read_text()
         with contextlib.closing(TmpGauge(folder)) as tmp:
             failures = follow_the_readme(terminal, page)

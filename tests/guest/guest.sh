@@ -1,5 +1,5 @@
 #!/bin/bash
-# A stock Debian 13 in qemu, without network and without KVM: kernel modules, cgroup v2, systemd, AppArmor,
+# A stock Debian 14 in qemu, without network and without KVM: kernel modules, cgroup v2, systemd, AppArmor,
 # and an ordinary user with sudo. It needs root, qemu-system-x86, mmdebstrap, debian-archive-keyring and e2fsprogs.
 #
 #   guest.sh build DIR         makes the disk. The user has this checkout in ~/hardway, after the downloads of
@@ -30,7 +30,7 @@ system() {
         --setup-hook='mkdir -p "$1/etc/initramfs-tools/conf.d"' \
         --setup-hook='echo MODULES=list > "$1/etc/initramfs-tools/conf.d/small"' \
         --setup-hook='printf "virtio_pci\nvirtio_blk\next4\ncrc32c\n" > "$1/etc/initramfs-tools/modules"' \
-        --dpkgopt=force-confold trixie "$root" ${mirror:+"$mirror"}
+        --dpkgopt=force-confold forky "$root" ${mirror:+"$mirror"}
     chroot "$root" useradd --create-home --shell /bin/bash --groups sudo user
     echo 'user ALL=(ALL:ALL) NOPASSWD: ALL' > "$root/etc/sudoers.d/user"
     echo guest > "$root/etc/hostname"
@@ -59,7 +59,7 @@ system_arm64() {
     mirror=$(debian_mirror)
     rm -rf --one-file-system "$home/root"
     mmdebstrap --variant=extract --architectures=arm64 --skip=check/qemu --include='?essential' --include="$ARM64" \
-        trixie "$home/root" ${mirror:+"$mirror"}
+        forky "$home/root" ${mirror:+"$mirror"}
     touch "$home/system-done"
 }
 
