@@ -5,8 +5,15 @@ source=$(cd "$(dirname "$0")/../.." && pwd)
 as_root=()
 [ "$(id -u)" = 0 ] || as_root=(sudo "--preserve-env=KUBECONFIG,http_proxy,https_proxy,no_proxy,HTTP_PROXY,HTTPS_PROXY,NO_PROXY")
 
+# A hosted runner has this version in its tool cache, even if it is not on the PATH.
+version=$(< "$source/.python-version")
+if ! python=$(PATH=$PATH$(printf ':%s' "$RUNNER_TOOL_CACHE/Python/$version".*/*/bin) command -v "python$version"); then
+    echo "ERROR: Hardway needs Python $version; install it with actions/setup-python before this step" >&2
+    exit 1
+fi
+
 # The runner downloads an action without its history, so the content identifies the version.
-digest=$(cd "$source" && { python3 -c 'import sys; print(sys.version, sys.base_prefix)'; uname -m; cat /etc/os-release; find . -name '.?*' -prune -o -name __pycache__ -prune -o -type f -print0 | sort -z | xargs -0 sha256sum; } | sha256sum)
+digest=$(cd "$source" && { "$python" -c 'import sys; print(sys.version, sys.base_prefix)'; uname -m; cat /etc/os-release; find . -name '.?*' -prune -o -name __pycache__ -prune -o -type f -print0 | sort -z | xargs -0 sha256sum; } | sha256sum)
 folder=$RUNNER_TOOL_CACHE/hardway/${digest:0:16}
 cache() {
     bash "$source/.github/action/cache.sh" "$1" "$folder" || echo "::warning::Hardway's cache is not available."
@@ -14,7 +21,7 @@ cache() {
 
 [ -e "$folder/complete" ] || cache restoreCache
 if [ ! -e "$folder/complete" ]; then
-    python3 -m venv --clear "$folder"
+    "$python" -m venv --clear "$folder"
     "$folder/bin/pip" install --quiet --disable-pip-version-check "$source"
 fi
 "${as_root[@]}" "$folder/bin/hardway" install-packages
