@@ -1,8 +1,8 @@
 """Examines paths without mistaking a file that cannot be read for a missing one.
 
-`Path.glob` skips a folder that it may not list, and since Python 3.12 it does so after any error. Since 3.14,
-`Path.exists` and its relatives return False after any error. Use these functions instead wherever an absent
-file causes data to be left out, replaced or deleted. They raise OSError unless the file is really absent.
+`Path.glob` skips a folder after any error, and `Path.exists` and its relatives return False. Use these
+functions instead wherever an absent file causes data to be left out, replaced or deleted. They raise OSError
+unless the file is really absent.
 """
 
 from __future__ import annotations

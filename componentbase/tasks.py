@@ -211,9 +211,8 @@ async def failure_of(work: Callable[[], Awaitable[object]]) -> Exception | None:
     """Run `work`, and return the exception that it raised, if any. Use it in loops that retry.
 
     Work that is cancelled can raise another error instead of CancelledError, from its clean-up or from a task
-    group, and a loop that catches that error would never stop. `Task.cancelling()` cannot tell the cases
-    apart, because before Python 3.13 a failed task group increments it too. So the work runs in a task of its
-    own. If the caller is cancelled, this logs the work's error and raises CancelledError.
+    group, and a loop that catches that error would never stop. So the work runs in a task of its own. If the
+    caller is cancelled, this logs the work's error and raises CancelledError.
     """
     failures: list[Exception] = []
 

@@ -11,6 +11,7 @@ provision:
       #!/bin/sh
       set -e
       export DEBIAN_FRONTEND=noninteractive
-      command -v make && exit
+      command -v python3.14 && exit
       apt-get update
-      apt-get install --yes git make python3-venv
+      apt-get install --yes git make pipx
+      UV_PYTHON_INSTALL_DIR=/opt/python UV_PYTHON_BIN_DIR=/usr/local/bin pipx run uv python install 3.14

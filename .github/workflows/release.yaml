@@ -20,6 +20,8 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
+      - uses: actions/setup-python@v6
+        with: {python-version-file: .python-version}
       - run: make dist
       - name: Check that the tag names the version
         run: test -f "dist/hardway-${GITHUB_REF_NAME#v}.tar.gz"

@@ -4,7 +4,6 @@ on:
   workflow_call:
     inputs:
       command: {type: string, required: true}
-      image: {type: string, default: "debian:12"}
       packages: {type: string, default: ""}
       minutes: {type: number, default: 45}
 permissions:
@@ -14,7 +13,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.minutes }}
     container:
-      image: ${{ inputs.image }}
+      image: python:3.14-slim-bookworm
       # Runners have cgroup v2. In a namespace of its own, the top group has the job's processes, and then
       # the kernel allows no limits below it. `up` repairs that, but the tests of the runtime start no cluster.
       options: --privileged --init --cgroupns=host
@@ -23,7 +22,7 @@ jobs:
     steps:
       - name: Add what an installed Debian has
         env:
-          PACKAGES: ca-certificates git kmod make openssl procps python3-venv sudo systemd ${{ inputs.packages }}
+          PACKAGES: ca-certificates git kmod make openssl procps python3 sudo systemd ${{ inputs.packages }}
         run: apt-get update && echo "$PACKAGES" | xargs apt-get install --yes --no-install-recommends
       # The container shares the runner's kernel, and Ubuntu denies user namespaces to ordinary users.
       - run: sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0

@@ -47,13 +47,15 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        up: [sudo make up, make up]
+        up: [sudo make up PYTHON="$(command -v python3)", make up]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
-      - run: sudo apt-get update && sudo apt-get install --yes make python3-venv uidmap
+      - uses: actions/setup-python@v6
+        with: {python-version-file: .python-version}
+      - run: sudo apt-get update && sudo apt-get install --yes make uidmap
       - run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
       - run: ${{ matrix.up }}
       - run: echo "$PWD/.venv/bin" >> "$GITHUB_PATH" && .venv/bin/hardway kubeconfig --merge

@@ -19,8 +19,9 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: {path: My Projects/größe, persist-credentials: false}
-      - run: sudo apt-get update && sudo apt-get install --yes make python3.12-venv
-      - run: sudo make up
+      - uses: actions/setup-python@v6
+        with: {python-version-file: My Projects/größe/.python-version}
+      - run: sudo make up PYTHON="$(command -v python3)"
       - run: make smoke
       - run: make down
   fedora:
@@ -50,7 +51,7 @@ jobs:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
       - uses: actions/setup-python@v6
-        with: {python-version: "3.13"}
+        with: {python-version-file: .python-version}
       - run: make environment
       - run: .venv/bin/pip install pytest pytest-timeout
       - name: The test API and the simulation

@@ -18,12 +18,12 @@ Upstream has no such check. Its caches stay stale until a restart, unless the re
 
 from __future__ import annotations
 
-import asyncio
 import heapq
 from collections import deque
 from collections.abc import Iterable
 
 from apiserver.storage.interface import PREFIX, Change, Page, Store
+from componentbase.tasks import all_of
 
 COMPARED_CHANGES = 16  # one is too few: a periodic write may get the same revision and bytes again
 EMPTY_PREFIX = f"{PREFIX}health/"
@@ -63,11 +63,7 @@ class RestoreDetector:
         if current.revision < revision:
             raise Restored(describe_fall(revision, current.revision))
         last_by_key = {change.key: change for change in self._last_changes}
-        checks = [self._check_key(change, revision) for change in last_by_key.values()]
-        # After a task group has failed, Python 3.11.2 turns each timeout of this task into a cancellation.
-        for failure in await asyncio.gather(*checks, return_exceptions=True):
-            if failure is not None:
-                raise failure
+        await all_of(self._check_key(change, revision) for change in last_by_key.values())
 
     async def _check_key(self, change: Change, revision: int) -> None:
         page = await self._store.list(change.key, limit=1, revision=revision)

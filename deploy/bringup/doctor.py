@@ -90,9 +90,7 @@ def search_domains(path: Path) -> tuple[str, ...]:
 
 def _python() -> Finding:
     version = ".".join(map(str, sys.version_info[:3]))
-    return check(
-        "python", sys.version_info >= (3, 11), f"{version} at {sys.executable}", "use Python 3.11 or newer"
-    )
+    return check("python", True, f"{version} at {sys.executable}")
 
 
 def _root() -> Finding:

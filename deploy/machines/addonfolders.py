@@ -71,10 +71,7 @@ class MachineFolders(Folders):
 
 
 def _unpacked(archive: bytes) -> dict[str, tuple[bytes, int]]:
-    """Return the files in a tar as name -> (content, PRIVATE), skipping names that contain `..`.
-
-    `tarfile` can filter such names itself only since Python 3.11.4.
-    """
+    """Return the files in a tar as name -> (content, PRIVATE), skipping names that contain `..`."""
     files = {}
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
         for member in tar:

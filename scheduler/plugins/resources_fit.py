@@ -208,12 +208,11 @@ def _requested_with_pod(pod: PodInfo, nodes: Columns, rows: Rows, resource: str)
     A container without a request for cpu or memory counts with a default. Otherwise such pods would never
     change a score, and all would go to the same node.
     """
-    requested: Ints
     if resource == CPU:
-        requested = nodes.scoring[SCORING_CPU][rows] + pod.incoming_cpu
+        column, added = nodes.scoring[SCORING_CPU], pod.incoming_cpu
     elif resource == MEMORY:
-        requested = nodes.scoring[SCORING_MEMORY][rows] + pod.incoming_memory
+        column, added = nodes.scoring[SCORING_MEMORY], pod.incoming_memory
     else:
-        index = nodes.resource_row(resource)
-        requested = nodes.requested[index][rows] + pod.requests.get(resource, 0)
+        column, added = nodes.requested[nodes.resource_row(resource)], pod.requests.get(resource, 0)
+    requested: Ints = column[rows] + added
     return requested

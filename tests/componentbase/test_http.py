@@ -294,7 +294,11 @@ def test_headers_without_end_are_refused(start: bytes, more: bytes) -> None:
 
 @pytest.mark.parametrize(
     "before",
-    [b"", b"GET /who HTTP/1.1\r\n\r\n", b"GET /who HTTP/1.1\r\nContent-Length: 9\r\n\r\n"],
+    [
+        b"",
+        b"GET /who HTTP/1.1\r\nHost: a\r\n\r\n",
+        b"GET /who HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n",
+    ],
     ids=["at first", "after a request", "as a body that nobody reads"],
 )
 def test_empty_lines_keep_no_connection_open(before: bytes) -> None:

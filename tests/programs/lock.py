@@ -2,7 +2,7 @@
 
 With names, only those packages get a newer version, and what pyproject.toml no longer allows.
 
-All three files are installed into one environment, so uv resolves them together, for the oldest supported
+All three files are installed into one environment, so uv resolves them together, for the supported
 Python. The files of the tests and the manual leave out what `requirements.lock` has.
 """
 
@@ -15,6 +15,8 @@ import tempfile
 import tomllib
 from collections.abc import Sequence
 from pathlib import Path
+
+import environment
 
 ROOT = Path(__file__).resolve().parents[2]
 PYPROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
@@ -34,8 +36,7 @@ def parse(text: str) -> Pins:
 
 def resolve(requirements: Sequence[str], preferred: Pins, *options: str) -> Pins:
     """Raises CalledProcessError if there is no solution. uv has then printed the reason."""
-    oldest_python = PYPROJECT["project"]["requires-python"].removeprefix(">=").partition(",")[0]
-    target = [f"--python-version={oldest_python}", "--python-platform=x86_64-manylinux_2_28"]
+    target = [f"--python-version={environment.VERSION}", "--python-platform=x86_64-manylinux_2_28"]
     style = ["--generate-hashes", "--no-strip-markers", "--no-annotate", "--no-header", "--quiet"]
     with tempfile.TemporaryDirectory() as folder:
         output = Path(folder, "requirements.txt")

@@ -23,8 +23,8 @@ USER = 12345
 
 
 def interpreter() -> list[Path]:
-    """The directories that a user needs to run Python and the sources."""
-    return [Path(sys.base_prefix).resolve(), Path(sys.prefix).resolve(), ROOT]
+    """The directories that a user needs to run Python and the sources. pyenv's may be a link to another."""
+    return [Path(sys.base_prefix), Path(sys.base_prefix).resolve(), Path(sys.prefix).resolve(), ROOT]
 
 
 def is_closed(folder: Path) -> bool:

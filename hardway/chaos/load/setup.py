@@ -34,7 +34,7 @@ async def insist[T](request: Callable[[], Awaitable[T]]) -> T:
 
 
 async def create(
-    client: RestClient, gvr: GVR[dict[str, Any]], obj: dict[str, Any], namespace: str | None = None
+    client: RestClient, gvr: GVR, obj: dict[str, Any], namespace: str | None = None
 ) -> dict[str, Any]:
     """Create an object, retrying on transient errors.
 
@@ -43,10 +43,10 @@ async def create(
 
     async def once() -> dict[str, Any]:
         try:
-            return await client.create(gvr, obj, namespace)
+            return await client.create(gvr.untyped, obj, namespace)
         except errors.StatusError as error:
             if not errors.is_already_exists(error):
                 raise
-            return await client.get(gvr, obj["metadata"]["name"], namespace)
+            return await client.get(gvr.untyped, obj["metadata"]["name"], namespace)
 
     return await insist(once)

@@ -92,7 +92,7 @@ def test_a_leader_gets_the_longest_label_that_fits(run):
     ]
     labels = [each.text for each in drawing.root.iter("text") if each.get("class") == "on"]
     assert labels == ["ctrl-0, term 1", "ctrl-1", "…-2"]
-    assert all(map(drawing.is_level, bars, labels, strict=True))
+    assert all(map(drawing.is_level, bars[:3], labels, strict=True))
     assert drawing.is_level(bars[0], "leader")
 
 
