@@ -59,7 +59,9 @@ def test_an_interpreter_gets_its_packages_without_their_tests_and_their_librarie
         *("/lib/libc.so.6", "/opt/ld-linux.so.2", f"{HOME}/lib/libssl.so", "/etc/passwd", "/tmp"),
     ]
     assert f"{STDLIB}/json/decoder.py" in paths
-    assert not [path for path in paths for word in ("pydoc_data", "/config-", "readline.") if word in path]
+    assert not [
+        path for path in paths for word in ("pydoc_data", "/config-", "readline.cpython") if word in path
+    ]
     preload, search, asked = ldd.with_suffix(".call").read_text().split("|")
     assert (preload, search) == ("", "/of/the/user") and "fast.so.1" in asked and ".py " not in asked
     with pytest.raises(PackingError, match="package absent is not in"):

@@ -44,13 +44,14 @@ def replaced(name: str, definition: stubs.Function) -> Iterator[None]:
     _, file = FUNCTIONS[name]
     module = importlib.import_module(file.removesuffix(".py").replace("/", "."))
     function = functools.reduce(getattr, name.split("."), module)
-    if inspect.isgeneratorfunction(function):  # since Python 3.13, its new code must be a generator's too
+    if inspect.isgeneratorfunction(function):  # its new code must be a generator's too
         definition.body += ast.parse("yield from ()").body
+    definition.type_params = []  # or the function's code would be nested in theirs
     compiled = compile(
         ast.Module([definition], []), ROOT / file, "exec", __future__.annotations.compiler_flag
     )
     codes = {each.co_name: each for each in compiled.co_consts if isinstance(each, type(compiled))}
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(function, "__code__", codes[definition.name])  # since 3.14, annotations are code too
+        patch.setattr(function, "__code__", codes[definition.name])  # annotations are code too
         yield
     constraints._tolerates.cache_clear()
