@@ -15,6 +15,7 @@ from __future__ import annotations
 import importlib.metadata
 import importlib.resources
 import re
+import runpy
 import subprocess
 import sys
 import tempfile
@@ -96,6 +97,8 @@ else:
         """Hatchling's entry: generate, then ship what git ignores."""
 
         def initialize(self, version: str, build_data: dict[str, Any]) -> None:
+            # pip checks `requires-python` only after the build, where an old Python gets a SyntaxError.
+            runpy.run_path(str(Path(self.root, "environment.py")))["require_version"]()
             for path in generate(Path(self.root)):
                 build_data["artifacts"].append("/" + str(path.relative_to(self.root)))
             self.scratch = tempfile.TemporaryDirectory()

@@ -5,6 +5,8 @@ from __future__ import annotations
 import importlib
 from pathlib import Path
 
+import pytest
+
 from apimachinery.schema import generate
 
 build = importlib.import_module("hatch_build")  # a script, which is not typed
@@ -36,3 +38,10 @@ def test_the_same_table_is_not_written_again(tmp_path: Path) -> None:
     whole = path.read_text()
     path.write_text(whole[:-1])
     assert generate.write_table(tmp_path).read_text() == whole
+
+
+def test_the_build_names_the_version_of_python_that_it_needs(monkeypatch: pytest.MonkeyPatch) -> None:
+    hook = build.GenerateHook(str(build.ROOT), {}, None, None, "", "wheel")
+    monkeypatch.setattr("sys.version_info", (3, 13, 0))
+    with pytest.raises(SystemExit, match=r"Hardway needs Python 3\.14, and"):
+        hook.initialize("standard", {})
