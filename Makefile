@@ -119,7 +119,7 @@ parts:
 programs: $(TESTS) ## Fetch Go, client-go, Helm and the real daemons for tests and benchmarks
 	@$(AS_OWNER) $(BIN)/python -m tests.programs
 
-test-real test-e2e test-bare test-unfriendly test-random test-labs labs bench robustness: programs
+test-real test-e2e test-rootless test-bare test-unfriendly test-random test-labs labs bench robustness: programs
 # Beyond what `make test` uses, each part brings its own packages (tests/programs/system.py).
 test-e2e test-browser test-labs labs pictures: $(GROUP)manual
 test-browser test-browser-essential test-install pictures: $(GROUP)browser

@@ -1,15 +1,12 @@
-"""Each released commit from git, with the packages of its own lock file."""
+"""Each released commit from git, on the system's Python and with the packages of its own lock file."""
 
 from __future__ import annotations
 
-import re
 import shutil
 import subprocess
 import sys
-import sysconfig
 import tempfile
 from collections.abc import Iterator
-from importlib import metadata
 from pathlib import Path
 
 import pytest
@@ -19,15 +16,7 @@ from tests.e2e.cluster import run
 from tests.released.version import Version
 from tests.support.needs import RELEASES, ROOT
 
-
-def _lacking(lock: str) -> list[str]:
-    """The requirements of a lock file that today's environment does not meet."""
-    locked = re.findall(r"(?m)^([\w.-]+)==(\S+)", lock)
-    return [f"{name}=={version}" for name, version in locked if version not in _installed(name)]
-
-
-def _installed(name: str) -> list[str]:
-    return [found.version for found in metadata.distributions(name=name)]
+SYSTEM_PYTHON = "/usr/bin/python3"
 
 
 def _point_to_busybox(tree: Path, busybox: Path) -> None:
@@ -60,14 +49,13 @@ def release(request: pytest.FixtureRequest) -> Iterator[Version]:
         if busybox := installed.busybox():
             _point_to_busybox(tree, busybox)
         python = str(tree / ".venv/bin/python")
-        run([sys.executable, "-m", "venv", "--without-pip", str(tree / ".venv")])
+        run([SYSTEM_PYTHON, "-m", "venv", "--without-pip", str(tree / ".venv")])
         made = Version(tree, python, request.param)
         if "is_another_installation" in made.page("componentbase/installed.py"):
             _lend_programs(tree / ".venv/bin")
         (packages,) = tree.glob(".venv/lib/python*/site-packages")
-        (packages / "release.pth").write_text(f"{name}\n{sysconfig.get_path('purelib')}\n")
-        if lacking := _lacking((tree / "requirements.lock").read_text()):
-            install = ["install", "--quiet", "--no-deps", *lacking]
-            run([sys.executable, "-m", "pip", "--python", python, *install], timeout=600)
+        (packages / "release.pth").write_text(f"{name}\n")
+        install = ["install", "--quiet", "--no-deps", "--no-compile", "-r", str(tree / "requirements.lock")]
+        run([sys.executable, "-m", "pip", "--python", python, *install], timeout=600)
         run([python, str(tree / "hatch_build.py")], timeout=300)
         yield made

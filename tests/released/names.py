@@ -31,7 +31,7 @@ def resolve(name: str) -> Any:
         with warnings.catch_warnings():
             warnings.filterwarnings("error", ".* is deprecated: use ")
             return pkgutil.resolve_name(name)
-    except ImportError, AttributeError, ValueError, DeprecationWarning:
+    except (ImportError, AttributeError, ValueError, DeprecationWarning):
         owner, _, field = name.rpartition(".")
         return getattr(resolve(owner), "__dataclass_fields__", {}).get(field) if owner else None
 

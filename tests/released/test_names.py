@@ -106,6 +106,8 @@ def test_the_documented_members_of_the_test_api_stay(release: Version) -> None:
 def test_documented_make_targets_stay(release: Version) -> None:
     targets = re.findall(r"(?m)^([a-z0-9-]+):.*## ", release.page("Makefile"))
     assert "up" in targets
+    targets.remove("verify-newest")
+    assert has_step("make verify-newest")
     subprocess.run(
         ["make", "--touch", "--dry-run", *targets], cwd=TODAY.tree, check=True, capture_output=True
     )
