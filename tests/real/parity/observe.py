@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from apimachinery.objects import Object
+from ociimage import substitutes
 from tests.real.parity.tables import Result
 
 KINDS = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
@@ -69,10 +70,13 @@ def _state(state: Mapping[str, Any] | None) -> str:
 
 
 def reasons(events: Iterable[Object]) -> str:
-    """The reasons of a pod's events, each with its container. A warning has an exclamation mark."""
+    """The reasons of a pod's events, each with its container. A warning has an exclamation mark.
+
+    The cluster's notice that busybox is a substitute is no behaviour of a kubelet. `test_world.py` checks it.
+    """
     found = set()
     for event in events:
-        if not UNDER_LOAD.search(event.get("message", "")):
+        if event["reason"] != substitutes.EVENT and not UNDER_LOAD.search(event.get("message", "")):
             about = event["involvedObject"].get("fieldPath", "").partition("{")[2].rstrip("}")
             found.add(f"{about or 'pod'}{'!' if event['type'] == 'Warning' else ''}:{event['reason']}")
     return " ".join(sorted(found))
