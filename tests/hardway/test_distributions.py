@@ -170,19 +170,12 @@ def test_after_one_up_the_wheel_serves_the_pages_without_a_network(
 
 
 def simulate_as_nobody(place: str, line: str, stdin: str = "") -> str:
-    done = subprocess.run(
-        [f"{place}/environment/bin/hardway", "chaos", "run", "--simulate", *line.split()],
-        input=stdin,
-        user="nobody",
-        group="nogroup",
-        extra_groups=[],
-        env={"PATH": "/nonexistent", "HOME": "/nonexistent", "TMPDIR": place},
-        cwd="/",
-        capture_output=True,
-        text=True,
-        timeout=600,
-        check=False,
-    )
+    nobody = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups"]
+    alone = ["env", "-i", "-C", "/", "PATH=/nonexistent", "HOME=/nonexistent", f"TMPDIR={place}"]
+    command = [f"{place}/environment/bin/hardway", "chaos", "run", "--simulate", *line.split()]
+    with elsewhere.machine() as front:  # the interpreter may be in root's home folder
+        argv = [*front, *nobody, *alone, *command]
+        done = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=600, check=False)
     print(done.stdout)
     assert (done.returncode, done.stderr) == (0, "")
     return done.stdout
