@@ -31,9 +31,11 @@ PYTHON = f"python{environment.VERSION}"
 
 def _add_python(root: Path) -> None:
     """Install this machine's Python beside the system's older one, as a user does with uv or conda."""
-    prefix = Path(sys.base_prefix)
+    prefix = Path(sys.base_prefix).resolve()
     assert prefix != Path("/usr"), "a distribution's Python cannot be copied: use one of uv or conda"
     shutil.copytree(prefix, root / prefix.relative_to("/"), symlinks=True, dirs_exist_ok=True)
+    for folder in prefix.parents:  # one of them may be root's home folder
+        (root / folder.relative_to("/")).chmod(0o755)
     if not (link := root / "usr/local/bin" / PYTHON).exists():
         link.symlink_to(prefix / "bin" / PYTHON)
 

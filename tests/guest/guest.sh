@@ -21,6 +21,8 @@ ARM64=linux-image-arm64,kmod,mawk,mount,procps,iproute2,netbase,python3,busybox-
 ARM64+=,containerd,runc,containernetworking-plugins,nftables,iptables,conntrack,etcd-client,kubectl
 
 debian_mirror() { apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p; }
+# The settings that this machine has for that mirror.
+mirror_settings() { apt-config dump Acquire | grep '^Acquire::Check-' || echo '// none'; }
 
 system() {
     local mirror root=$dir/root
@@ -30,7 +32,7 @@ system() {
         --setup-hook='mkdir -p "$1/etc/initramfs-tools/conf.d"' \
         --setup-hook='echo MODULES=list > "$1/etc/initramfs-tools/conf.d/small"' \
         --setup-hook='printf "virtio_pci\nvirtio_blk\next4\ncrc32c\n" > "$1/etc/initramfs-tools/modules"' \
-        --dpkgopt=force-confold forky "$root" ${mirror:+"$mirror"}
+        --aptopt="$(mirror_settings)" --dpkgopt=force-confold forky "$root" ${mirror:+"$mirror"}
     chroot "$root" useradd --create-home --shell /bin/bash --groups sudo user
     echo 'user ALL=(ALL:ALL) NOPASSWD: ALL' > "$root/etc/sudoers.d/user"
     echo guest > "$root/etc/hostname"
@@ -59,7 +61,7 @@ system_arm64() {
     mirror=$(debian_mirror)
     rm -rf --one-file-system "$home/root"
     mmdebstrap --variant=extract --architectures=arm64 --skip=check/qemu --include='?essential' --include="$ARM64" \
-        forky "$home/root" ${mirror:+"$mirror"}
+        --aptopt="$(mirror_settings)" forky "$home/root" ${mirror:+"$mirror"}
     touch "$home/system-done"
 }
 
