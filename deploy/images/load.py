@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 from collections.abc import Callable, Collection, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -101,8 +102,9 @@ class Loader:
             raise LoadError("it is not loaded; `hardway load --list` shows the names")
         pins = {pin for archive in archives for pin in archive.pinned}
         pins_in_use = {pin for archive in archives for pin in archive.pins_without(name)}
-        for patience in self._patient_workers():
-            patience.insist(partial(nodes.remove_loaded, names={name, *(pins - pins_in_use)}))
+        remove = partial(nodes.remove_loaded, names={name, *(pins - pins_in_use)})
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda patience: patience.insist(remove), self._patient_workers()))
         stored.remove(self._directory, name)
         self._progress.step(f"{name}: removed")
 
