@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import functools
 import logging
+from collections.abc import Iterator
 
 import grpc.aio
 
@@ -29,3 +32,19 @@ def connect(endpoint: str) -> grpc.aio.Channel:
     """A channel to a Unix socket: a path, or `unix:///path`. The first call opens it."""
     _keep_running()
     return grpc.aio.insecure_channel(f"unix://{endpoint.removeprefix('unix://')}", options=OPTIONS)
+
+
+@contextlib.contextmanager
+def keeping_cancellation() -> Iterator[None]:
+    """Raise CancelledError if the task was cancelled during the calls in this block.
+
+    If a call ends at that moment, grpcio reports only its end. A loop that calls again would never stop.
+    """
+    task = asyncio.current_task()
+    assert task is not None
+    before = task.cancelling()
+    try:
+        yield
+    finally:
+        if task.cancelling() > before:
+            raise asyncio.CancelledError

@@ -200,6 +200,7 @@ async def over_socket(path: str) -> AsyncIterator[Call]:
     from google.protobuf.message import DecodeError
 
     from apiserver.auth.pb import externaljwt_pb2 as messages
+    from componentbase import grpcio
 
     options = [("grpc.default_authority", "localhost"), ("grpc.enable_http_proxy", 0)]
     options.append(("grpc.max_reconnect_backoff_ms", 1000))
@@ -215,7 +216,8 @@ async def over_socket(path: str) -> AsyncIterator[Call]:
         stub: Any = channel.unary_unary(f"/{service.full_name}/{method}")
         started, code = time.monotonic(), "OK"
         try:
-            body = await stub(request(**fields).SerializeToString(), timeout=seconds, wait_for_ready=True)
+            with grpcio.keeping_cancellation():
+                body = await stub(request(**fields).SerializeToString(), timeout=seconds, wait_for_ready=True)
             return response.FromString(body)
         except DecodeError as error:
             code = "INTERNAL"

@@ -45,7 +45,8 @@ class DriverFailure(OSError):
 async def invoke(stub: Any, method: str, request: object, timeout: float) -> Any:
     """Call a method of a gRPC service. Raises `DriverFailure`."""
     try:
-        return await getattr(stub, method)(request, timeout=timeout)
+        with grpcio.keeping_cancellation():
+            return await getattr(stub, method)(request, timeout=timeout)
     except grpc.aio.AioRpcError as error:
         code = error.code()
         text = f"rpc error: code = {code.name} desc = {error.details()}"

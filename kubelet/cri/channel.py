@@ -25,7 +25,8 @@ CLOSED = "the connection to the runtime was closed"
 @contextlib.contextmanager
 def _as_failures() -> Iterator[None]:
     try:
-        yield
+        with grpcio.keeping_cancellation():
+            yield
     except AioRpcError as error:
         raise FAILURES.get(error.code(), RuntimeFailure)(error.details() or error.code().name) from error
     except UsageError as error:

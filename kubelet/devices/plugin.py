@@ -8,6 +8,7 @@ from typing import Any
 
 from grpc.aio import AioRpcError, UsageError
 
+from componentbase import grpcio
 from componentbase.grpcio import connect
 from kubelet.pb import deviceplugin_pb2 as pb
 from kubelet.pb import deviceplugin_pb2_grpc as stubs
@@ -36,8 +37,9 @@ class Plugin:
     async def watch_devices(self, on_list: Callable[[Sequence[pb.Device]], None]) -> None:
         """Pass on each list of devices, until the plugin ends the stream."""
         try:
-            async for response in self._stub.ListAndWatch(pb.Empty()):
-                on_list(response.devices)
+            with grpcio.keeping_cancellation():
+                async for response in self._stub.ListAndWatch(pb.Empty()):
+                    on_list(response.devices)
         except AioRpcError as error:
             raise DeviceError(f"ListAndWatch: {error.details()}") from error
 
@@ -73,7 +75,8 @@ class Plugin:
         self, method: str, request: object, timeout: float = CALL_TIMEOUT, *, wait: bool = False
     ) -> Any:
         try:
-            return await getattr(self._stub, method)(request, timeout=timeout, wait_for_ready=wait)
+            with grpcio.keeping_cancellation():
+                return await getattr(self._stub, method)(request, timeout=timeout, wait_for_ready=wait)
         except AioRpcError as error:
             raise DeviceError(f"device plugin {method} rpc failed with err: {error.details()}") from error
         except UsageError as error:

@@ -18,6 +18,7 @@ from google.protobuf.message import Message
 from grpc import ChannelConnectivity
 from grpc.aio import AioRpcError, UsageError
 
+from componentbase import grpcio
 from componentbase.clock import Clock
 from componentbase.csi.pb.registration_pb2 import PluginInfo
 from componentbase.grpcio import connect
@@ -79,7 +80,8 @@ class Driver:
     async def _call(self, method: str, request: Message) -> bytes:
         try:
             call: Any = self._channel.unary_unary(f"/k8s.io.kubelet.pkg.apis.dra.{self._service}/{method}")
-            return bytes(await call(request.SerializeToString(), timeout=CALL_TIMEOUT))
+            with grpcio.keeping_cancellation():
+                return bytes(await call(request.SerializeToString(), timeout=CALL_TIMEOUT))
         except AioRpcError as error:
             raise DeviceError(
                 f"{method}: rpc error: code = {error.code().name} desc = {error.details()}"

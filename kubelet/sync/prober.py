@@ -160,6 +160,8 @@ async def _grpc(pod_ip: str, action: Mapping[str, Any], timeout: float) -> Outco
     import grpc.aio
     from google.protobuf.wrappers_pb2 import BytesValue
 
+    from componentbase import grpcio
+
     service = str(action.get("service") or "").encode()
     request = BytesValue(value=service).SerializeToString()
     address, within = host_port(pod_ip, int(action["port"])), format_duration(timeout)
@@ -169,7 +171,8 @@ async def _grpc(pod_ip: str, action: Mapping[str, Any], timeout: float) -> Outco
             async with asyncio.timeout_at(deadline):
                 await channel.channel_ready()
             check: Any = channel.unary_unary("/grpc.health.v1.Health/Check")
-            response: bytes = await check(request, timeout=deadline - asyncio.get_running_loop().time())
+            with grpcio.keeping_cancellation():
+                response: bytes = await check(request, timeout=deadline - asyncio.get_running_loop().time())
         except TimeoutError:
             text = f'failed to connect service "{address}" within {within}: context deadline exceeded'
             return Outcome(False, f"timeout: {text}", timed_out=True)
