@@ -7,6 +7,8 @@ from typing import Any
 import grpc
 import grpc.aio
 
+from componentbase import grpcio
+
 # After these responses the same request can never succeed.
 FINAL = frozenset(
     {

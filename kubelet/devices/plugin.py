@@ -9,7 +9,6 @@ from typing import Any
 from grpc.aio import AioRpcError, UsageError
 
 from componentbase import grpcio
-from componentbase.grpcio import connect
 from kubelet.pb import deviceplugin_pb2 as pb
 from kubelet.pb import deviceplugin_pb2_grpc as stubs
 
@@ -26,7 +25,7 @@ class Plugin:
 
     def __init__(self, socket: Path) -> None:
         self.options = pb.DevicePluginOptions()
-        self._channel = connect(str(socket))
+        self._channel = grpcio.connect(str(socket))
         generated: Any = stubs  # the generated stubs have no types
         self._stub = generated.DevicePluginStub(self._channel)
 

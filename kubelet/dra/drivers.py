@@ -21,7 +21,6 @@ from grpc.aio import AioRpcError, UsageError
 from componentbase import grpcio
 from componentbase.clock import Clock
 from componentbase.csi.pb.registration_pb2 import PluginInfo
-from componentbase.grpcio import connect
 from kubeclient.manager.loops import ignore_not_found
 from kubeclient.resources import RESOURCESLICES
 from kubeclient.rest import RestClient
@@ -43,7 +42,7 @@ class Driver:
         self.name = name
         self.endpoint = endpoint
         self._service = service
-        self._channel = connect(endpoint)
+        self._channel = grpcio.connect(endpoint)
 
     async def prepare(self, claims: Sequence[pb.Claim]) -> dict[str, list[pb.Device]]:
         """Returns the devices by the uid of their claim."""
