@@ -265,6 +265,11 @@ editable-install: libraries $(MORE_LIBRARIES)
 debian-packages:
 	@$(BIN)/python -B -m deploy.system.provide
 
+# The Python of conda has its own CAs, and pip would not trust one that you have added to the system.
+ifneq ($(wildcard /etc/ssl/certs/ca-certificates.crt),)
+pip libraries test-libraries $(DOCS): export SSL_CERT_FILE ?= /etc/ssl/certs/ca-certificates.crt
+endif
+
 # These two can run at once, because no package is in both lock files.
 .PHONY: pip libraries test-libraries
 libraries: pip
