@@ -17,7 +17,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
-from componentbase import portable
+from componentbase import installed, portable
 from componentbase.peerverify import LenientContext, check_usage_as_go, lenient
 from componentbase.tlserrors import ServerConnection
 
@@ -143,6 +143,8 @@ def client_context(
         context.verify_mode = ssl.CERT_NONE
     elif ca is None:
         context.load_default_certs()
+        if bundle := installed.ca_bundle():  # the OpenSSL of conda's Python does not look there
+            context.load_verify_locations(bundle)
     else:
         _load_ca(context, ca)
     if not insecure:
