@@ -11,6 +11,7 @@ from unittest import mock
 
 import pytest
 
+from componentbase import grpcio
 from componentbase.clock import RealClock
 from componentbase.csi.pb.registration_pb2 import PluginInfo
 from kubelet import agent
@@ -153,7 +154,7 @@ def test_a_driver_gets_the_claims_of_a_pod_together() -> None:
             await delete(world, "p")
         assert driver.batch_sizes == [2, 2]
 
-    with mock.patch.object(drivers, "connect", wraps=drivers.connect) as connect:
+    with mock.patch.object(grpcio, "connect", wraps=grpcio.connect) as connect:
         play(scenario)
     assert connect.call_count == 1
 
