@@ -22,6 +22,7 @@ from tests.deploy import archives
 from tests.deploy.bringup.stubhosts import SMALL
 from tests.deploy.fakectr import Workers
 from tests.support import memoryapi
+from tests.support.polling import poll
 
 pytestmark = pytest.mark.medium
 BOTH = ("one", "two")
@@ -277,6 +278,7 @@ def test_helm_and_custom_resources_keep_their_images(tmp_path: Path) -> None:
         server.create(f"{here}/configmaps", of_helm("a", release(f"image: web@{in_configmap}")))
         server.create(f"{here}/configmaps", {"metadata": {"name": "b"}, "data": {"images": "a\nlisted:1"}})
         server.create(usage.DEFINITIONS, {"metadata": {"name": "shops.example.org"}, "spec": definition})
+        poll(lambda: server.find("/apis/example.org/v1/shops"), what="the new resource")
         shop = {"apiVersion": "example.org/v1", "kind": "Shop", "metadata": {"name": "a"}}
         server.create("/apis/example.org/v1/shops", {**shop, "spec": {"image": "localhost:5000/shop"}})
         assert usage.mentioned(State("lab", tmp_path).kubeconfig) >= {

@@ -104,7 +104,8 @@ def test_a_token_is_good_at_every_member_until_its_password_changes(
         for call in calls:
             assert refusal(call.get, token) == "etcdserver: invalid auth token"
         fresh = token_of(calls[2])
-        assert refusal(calls[1].get, fresh) == "etcdserver: permission denied"
+        for call in calls:  # a member that had not applied the token yet would do so after its restart
+            assert refusal(call.get, fresh) == "etcdserver: permission denied"
         now[0].stop()
         now[0].start()
         now[0].wait_ready()
