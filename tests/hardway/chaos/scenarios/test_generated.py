@@ -46,7 +46,7 @@ def test_a_healthy_cluster_is_not_accused(seeds: str) -> None:
     [
         ("190 --bug stale-reads --clients-only", "linearizable"),
         ("11 --bug no-quorum", "Raft commits"),
-        ("137 --bug old-logs", "Raft elections"),
+        ("1-2 --bug old-logs", "Raft elections"),
     ],
 )
 def test_a_broken_etcd_is_found(options: str, check: str) -> None:
