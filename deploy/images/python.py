@@ -41,14 +41,14 @@ SITE = f"{HOME}/site"
 # Large parts of the standard library that no daemon imports.
 LEFT_OUT = frozenset(
     {
-        *("test", "idlelib", "tkinter", "turtledemo", "ensurepip", "lib2to3", "pydoc_data", "venv"),
+        *("test", "idlelib", "tkinter", "turtledemo", "ensurepip", "pydoc_data", "venv"),
         *("site-packages", "dist-packages", "__pycache__"),
     }
 )
 # Extension modules that only Python's own tests or a display need.
 UNUSED = re.compile(r"(_tkinter|_test\w*|_ctypes_test|_xx\w*|xx\w*)\.cpython-")
 # Parts of the standard library that no daemon in a pod needs. Most of them pull in large shared libraries.
-NOT_IN_PODS = re.compile(rf"{STDLIB}/(distutils/|lib-dynload/(_g?dbm|nis|readline|_curses\w*|_crypt)\.)")
+NOT_IN_PODS = re.compile(rf"{STDLIB}/lib-dynload/(_g?dbm|readline|_curses\w*)\.")
 LIBRARY = re.compile(r"\.so(\.\d+)*$")
 DYNAMIC_LINKER = re.compile(r"ld(64)?[-.]")
 LDD_LINE = re.compile(r"^\s+(.+) \(0x[0-9a-f]+\)$", re.MULTILINE)
