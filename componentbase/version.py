@@ -10,7 +10,7 @@ import os
 import platform
 import re
 
-VERSION = "0.9.0"  # the build reads it here
+VERSION = "0.10.0"  # the build reads it here
 SOURCE_VERSION = "v1.36.0+hardway"  # what the sources implement, whichever release they emulate
 MINORS = (34, 35, 36)  # those that can be emulated
 VARIABLE = "HARDWAY_KUBERNETES_VERSION"
