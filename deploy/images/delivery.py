@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from itertools import compress
 
 from deploy.access.control import HostDown
 from deploy.access.goals import Reporter
@@ -71,11 +73,6 @@ class Patience:
             return False
         return True
 
-    def insist(self, request: Callable[[HostAccess], None]) -> None:
-        """Retry the request until it succeeds. Raises LoadError after the timeout."""
-        while not self.attempt(request):
-            time.sleep(POLL)
-
     def _back_off(self, error: Silent) -> None:
         host = self.worker.host
         if not self._failures:
@@ -85,6 +82,16 @@ class Patience:
             raise LoadError(f"{host}: {error} (see `hardway logs {host} containerd`)") from error
         self._next_attempt = time.monotonic() + min(POLL * self._failures, LONGEST_BACK_OFF)
         self._failures += 1
+
+
+def insist(workers: Sequence[Patience], request: Callable[[HostAccess], None]) -> None:
+    """Send the request to all workers in parallel, until each has served it. Raises LoadError.
+
+    The caller's thread waits between the attempts, so that Ctrl-C ends the retries.
+    """
+    with ThreadPoolExecutor() as pool:
+        while workers := list(compress(workers, pool.map(lambda each: not each.attempt(request), workers))):
+            time.sleep(POLL)
 
 
 class Delivery:
@@ -120,7 +127,7 @@ class Delivery:
     def _pin(self, patience: Patience) -> None:
         patience.prolong()
         try:
-            patience.insist(lambda worker: nodes.pin_loaded(worker, [self.archive]))
+            insist([patience], lambda worker: nodes.pin_loaded(worker, [self.archive]))
         except LoadError as error:
             self.problems.append(f"the image is not pinned on {error}")
 

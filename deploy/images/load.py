@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import contextlib
 from collections.abc import Callable, Collection, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -13,7 +12,7 @@ from pathlib import Path
 from deploy.access.goals import Reporter
 from deploy.images import cleanup, folder, nodes, sources, stored
 from deploy.images.cleanup import Workers
-from deploy.images.delivery import TIMEOUT, Delivery, Patience, Progress
+from deploy.images.delivery import TIMEOUT, Delivery, Patience, Progress, insist
 from deploy.images.errors import LoadError
 from ociimage import layers
 from ociimage.errors import BadImage
@@ -102,9 +101,7 @@ class Loader:
             raise LoadError("it is not loaded; `hardway load --list` shows the names")
         pins = {pin for archive in archives for pin in archive.pinned}
         pins_in_use = {pin for archive in archives for pin in archive.pins_without(name)}
-        remove = partial(nodes.remove_loaded, names={name, *(pins - pins_in_use)})
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(lambda patience: patience.insist(remove), self._patient_workers()))
+        insist(self._patient_workers(), partial(nodes.remove_loaded, names={name, *(pins - pins_in_use)}))
         stored.remove(self._directory, name)
         self._progress.step(f"{name}: removed")
 

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import json
 import random
+import signal
+import threading
+import time
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
-from deploy.images import cleanup, folder, nodes, stored
+from deploy.images import cleanup, delivery, folder, nodes, stored
 from deploy.images.load import Loader
 from tests.deploy import archives
 from tests.deploy.fakectr import Worker, Workers
@@ -122,6 +126,45 @@ def test_load_and_remove_wait_for_a_slow_containerd(
     (tmp_path / "two.slow").write_text("2")
     assert loader.remove([archives.NAME]) == 0
     assert workers.images("one") == workers.images("two") == {}
+
+
+def test_an_image_is_removed_from_all_workers_at_once(
+    workers: Workers, load: Callable[[Path], int], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert load(archives.oci(tmp_path / "web.tar")) == 0
+    both, remove = threading.Barrier(2, timeout=30), nodes.remove
+
+    def remove_together(worker: Worker, names: list[str]) -> None:
+        both.wait()
+        remove(worker, names)
+
+    monkeypatch.setattr(nodes, "remove", remove_together)
+    assert workers.loader().remove([archives.NAME]) == 0
+    assert workers.images("one") == workers.images("two") == {}
+
+
+def test_ctrl_c_ends_the_retries_of_a_removal(
+    workers: Workers, load: Callable[[Path], int], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert load(archives.oci(tmp_path / "web.tar")) == 0
+    (tmp_path / "one.slow").write_text("3")
+    sleep, interrupted = time.sleep, []
+
+    def interrupt_once(seconds: float) -> None:
+        if not interrupted:
+            interrupted.append(True)
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
+        sleep(seconds)
+
+    monkeypatch.setattr(delivery, "time", SimpleNamespace(sleep=interrupt_once, monotonic=time.monotonic))
+    handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # a run in the background has another
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            workers.loader().remove([archives.NAME])
+    finally:
+        signal.signal(signal.SIGINT, handler)
+    assert archives.NAME in workers.images("one")
+    assert len(stored.current(tmp_path / "images")) == 1
 
 
 def test_an_image_stays_loaded_if_a_containerd_never_responds_to_its_removal(
