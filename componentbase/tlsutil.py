@@ -119,6 +119,13 @@ class _NamingContext(ssl.SSLContext):
         return super().wrap_bio(*args[:3], **{**options, "server_hostname": self.server_name})
 
 
+def trust_system_cas(context: ssl.SSLContext) -> None:
+    """Add the CAs that this machine trusts."""
+    context.load_default_certs()
+    if bundle := installed.ca_bundle():  # the OpenSSL of conda's Python does not look there
+        context.load_verify_locations(bundle)
+
+
 def client_context(
     ca: PemSource | None,
     cert: PemSource | None = None,
@@ -142,9 +149,7 @@ def client_context(
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
     elif ca is None:
-        context.load_default_certs()
-        if bundle := installed.ca_bundle():  # the OpenSSL of conda's Python does not look there
-            context.load_verify_locations(bundle)
+        trust_system_cas(context)
     else:
         _load_ca(context, ca)
     if not insecure:

@@ -19,7 +19,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, ClassVar, Protocol
 
-from componentbase import installed
 from deploy.system import debs
 from ociimage import streams
 from ociimage.errors import BadImage
@@ -175,12 +174,10 @@ def new_client() -> httpx.Client:
     """Create an HTTP client that uses the system's CAs and the user's proxy settings. Raises OSError."""
     import httpx  # most commands download nothing, and should start quickly
 
-    from componentbase import proxies
+    from componentbase import proxies, tlsutil
 
     context = httpx.create_ssl_context(trust_env=False)  # the public CAs, which a small system may lack
-    context.load_default_certs()
-    if bundle := installed.ca_bundle():  # the OpenSSL of conda's Python does not look there
-        context.load_verify_locations(bundle)
+    tlsutil.trust_system_cas(context)
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # this flag (Python 3.13) rejects many proxies' CAs
     return httpx.Client(
         transport=proxies.BlockingByEnvironment(context, proxies.with_all_proxy(os.environ)),

@@ -16,7 +16,7 @@ from typing import NamedTuple, Self
 
 import httpx
 
-from componentbase import installed, proxies
+from componentbase import proxies
 from componentbase.tlsutil import client_context
 from kubelet.cri.interface import NotFound, RuntimeFailure
 from kubelet.embedded.certsd import Endpoint
@@ -226,7 +226,7 @@ async def _next_part(parts: AsyncIterator[bytes]) -> bytes | None:
 
 def tls_context(endpoint: Endpoint) -> ssl.SSLContext:
     """Trusts the machine's authorities and the endpoint's own. Raises OSError."""
-    context = client_context(installed.ca_bundle(), insecure=not endpoint.verify)
+    context = client_context(None, insecure=not endpoint.verify)
     for authority in endpoint.authorities:
         context.load_verify_locations(authority)
     for certificate, key in endpoint.certificates:
