@@ -243,6 +243,7 @@ $(READY): pyproject.toml requirements.lock hatch_build.py hardway/importhook.py 
 	@$(LOCKED) sh -c '$(IS_IN_PLACE) && [ -e $@ ] && [ -z "$$(find $^ -newer $@)" ] || $(MAKE) --silent environment MORE_LIBRARIES=$(MORE_LIBRARIES) MEANWHILE=$(MEANWHILE)'
 
 environment:
+	@$(IS_IN_PLACE) || $(QUOTED_PYTHON) environment.py unused $(VENV)
 	@echo "Setting up $(VENV). The first time, this takes a few minutes."
 	@# Only root can remove the cached data of containerd, which does no harm there.
 	@$(IS_IN_PLACE) || rm -rf $(VENV) 2> /dev/null || test ! -e $(BIN)

@@ -4,6 +4,7 @@ It also runs on an older Python, in order to find the supported one or to say th
 
 python3 environment.py choose PYTHON      prints the better one of this Python and the system's
 python3 environment.py check CHECKOUT     fails if this machine can have no cluster
+python3 environment.py unused FOLDER      fails if this environment must not be replaced yet
 python3 environment.py create FOLDER      runs `venv`, if the lock covers this Python
 python3 environment.py pip LOCK           installs the version of pip that a lock file has
 python3 environment.py schemas LOCK       installs the API's schemas, without the rest of their package
@@ -13,7 +14,9 @@ python3 environment.py compile LOCK       makes the bytecode of the installed li
 from __future__ import annotations
 
 import compileall
+import contextlib
 import importlib.util
+import os
 import re
 import shlex
 import subprocess
@@ -30,6 +33,7 @@ FIT = f"import ensurepip, ssl, sysconfig, venv; assert sysconfig.get_python_vers
 # A cluster imports nothing from these folders: the libraries' own tests, and the tools of the build.
 NOT_COMPILED = {"tests", "distutils", "f2py", "grpc_tools", "hatchling", "pip", "setuptools"}
 SCHEMAS = "kubernetes-validate"
+HOST_PROGRAM = "hardway-init"  # the first process of a host has this name, the host's, and the state folder
 
 
 def is_fit(python: str | Path) -> bool:
@@ -66,6 +70,34 @@ def check(checkout: Path) -> int:
     require_version()
     command = [sys.executable, "-B", "-m", "deploy.system.firstcheck"]
     return subprocess.run(command, cwd=checkout, check=False).returncode
+
+
+def _running_clusters(folder: Path) -> set[str]:
+    """Return the state folders of the clusters whose hosts run from the environment in `folder`."""
+    found = set()
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError, ValueError):  # the process has exited, or has fewer arguments
+            program, _, state, *_ = os.fsdecode((process / "cmdline").read_bytes()).split("\0")
+            if program != HOST_PROGRAM:
+                continue
+            try:
+                uses_folder = f" {folder}/" in os.fsdecode((process / "maps").read_bytes())
+            except PermissionError:  # the cluster runs as root
+                uses_folder = Path(state).is_relative_to(folder.parent)
+            if uses_folder:
+                found.add(state)
+    return found
+
+
+def require_unused(folder: Path) -> int:
+    """Fail if this Python cannot replace the environment, or if a cluster still needs the environment."""
+    require_version()
+    if (folder / f"bin/python{VERSION}").exists() or not (states := _running_clusters(folder.resolve())):
+        return 0
+    print(f"{folder} must be rebuilt for Python {VERSION}. First stop what runs from it:", file=sys.stderr)
+    for state in sorted(states):
+        print(f"    {shlex.join([f'{folder}/bin/hardway', '--state', state, 'down'])}", file=sys.stderr)
+    return 1
 
 
 def create(folder: Path) -> int:
@@ -142,6 +174,7 @@ if __name__ == "__main__":
     commands = {
         "choose": choose,
         "check": check,
+        "unused": require_unused,
         "create": create,
         "pip": install_pip,
         "schemas": install_schemas,

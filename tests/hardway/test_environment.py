@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import runpy
 import shlex
+import shutil
 import subprocess
 import sys
 import sysconfig
@@ -15,6 +16,7 @@ from pathlib import Path
 import pytest
 
 import environment
+from deploy.plan.state import INIT
 
 SCRIPT = Path(__file__).parents[2] / "environment.py"
 
@@ -43,17 +45,53 @@ def test_an_optimised_python_is_chosen(
     assert shlex.split(capsys.readouterr().out) == [sys.executable if own_is_chosen else str(link)]
 
 
+@pytest.mark.parametrize("command", ["create", "unused"])
 @pytest.mark.parametrize("minor", [13, 15])
-def test_a_python_outside_of_the_lock_gets_one_line(tmp_path: Path, minor: int) -> None:
+def test_a_python_outside_of_the_lock_gets_one_line(tmp_path: Path, minor: int, command: str) -> None:
     program = (
         f"import runpy, sys; sys.version_info = (3, {minor}); runpy.run_path('{SCRIPT}', None, '__main__')"
     )
-    done = subprocess.run([sys.executable, "-c", program, "create", tmp_path], capture_output=True, text=True)
+    done = subprocess.run([sys.executable, "-c", program, command, tmp_path], capture_output=True, text=True)
     (line,) = done.stderr.splitlines()
     assert line.startswith("Hardway needs Python 3.14, and")
     assert "docs/install.md#get-a-supported-python" in line
     assert "\n## Get a supported Python\n" in SCRIPT.with_name("docs").joinpath("install.md").read_text()
     assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.parametrize(
+    ("program", "library", "python", "may_read_maps", "is_refused"),
+    [
+        (INIT, ".venv", "python3.11", True, True),
+        (INIT, ".venv", "python3.11", False, True),
+        (INIT, ".venv2", "python3.11", True, False),
+        ("an editor", ".venv", "python3.11", True, False),
+        (INIT, ".venv", f"python{environment.VERSION}", True, False),  # a renamed checkout
+    ],
+)
+def test_the_environment_of_a_running_cluster_is_not_replaced(
+    tmp_path, monkeypatch, capsys, program, library, python, may_read_maps, is_refused
+) -> None:
+    checkout, read_bytes = tmp_path / "my checkout", Path.read_bytes
+    (checkout / library / "bin").mkdir(parents=True)
+    copy = shutil.copy("/bin/sh", checkout / library / "bin" / python)
+    (checkout / "host").write_text("echo; read line")
+
+    def read_as_a_user(path: Path) -> bytes:
+        if path.name == "maps":
+            raise PermissionError
+        return read_bytes(path)
+
+    monkeypatch.chdir(checkout)
+    if not may_read_maps:
+        monkeypatch.setattr(Path, "read_bytes", read_as_a_user)
+    command = [program, "host", state := checkout / ".state/lab"]
+    with subprocess.Popen(command, executable=copy, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as host:
+        host.stdout.readline()
+        assert environment.require_unused(Path(".venv")) == is_refused
+    advice = [f"    .venv/bin/hardway --state '{state}' down"] if is_refused else []
+    assert capsys.readouterr().err.splitlines()[1:] == advice
+    assert environment.require_unused(Path(".venv")) == 0
 
 
 def test_a_supported_python_is_found_beside_an_old_one(

@@ -24,6 +24,7 @@ SOURCES = (
     *(f"deploy/system/{name}.py" for name in ("packages", "debs", "pinned", "browserlibs")),
 )
 PYTHON = """\
+[ $2 = create ] || exit 0
 mkdir -p .venv/bin
 echo "command = /usr/bin/python3 -m venv $PWD/.venv" > .venv/pyvenv.cfg
 for name in python python3.14 pip hardway ruff mypy lint-imports; do
@@ -57,6 +58,14 @@ def test_an_environment_of_another_python_version_is_replaced(checkout: Path) ->
     assert status(checkout) == status(checkout) == 0
     assert (checkout / "built").read_text() == "\n\n"
     assert not old.exists()
+
+
+def test_an_environment_is_kept_if_it_cannot_be_replaced(checkout: Path) -> None:
+    assert status(checkout) == 0
+    (checkout / ".venv/bin/python3.14").rename(old := checkout / ".venv/bin/python3.11")
+    (checkout / "python").write_text("exit 1")
+    assert status(checkout) == 2
+    assert old.exists()
 
 
 def test_a_renamed_checkout_gets_a_new_environment(checkout: Path, tmp_path: Path) -> None:
