@@ -17,6 +17,7 @@ import yaml
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from ociimage.substitutes import own_name
 from tests.e2e.cluster import SMALL, Cluster, eventually
 from tests.programs.identity import assert_real_kubelet
 
@@ -197,7 +198,7 @@ def test_finished_pods_and_unused_images_go_before_any_pod(workers: Cluster) -> 
         return [word for word in ("nginx", "leftover") if word in listed]
 
     finished = pod(write("/leftover", 80) + "; exit")
-    finished["containers"][0]["image"] = "nginx"
+    finished["containers"][0]["image"] = own_name("nginx:stable")  # the real kubelet finds no substitute
     create(workers, {"finished": finished})
     workers.kubectl(
         "wait",
