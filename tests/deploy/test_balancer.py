@@ -31,6 +31,7 @@ class ApiServer:
     name: str
     port: int = field(default_factory=free_port)
     status: int | None = 200  # None: it closes the connection of a check without a response
+    checks: list[int | None] = field(default_factory=list)  # the status at each check
 
     async def serve(self, context: ssl.SSLContext) -> asyncio.Server:
         return await asyncio.start_server(self._respond, "127.0.0.1", self.port, ssl=context)
@@ -39,6 +40,7 @@ class ApiServer:
         with contextlib.suppress(asyncio.IncompleteReadError, OSError):
             while head := await reader.readuntil(b"\r\n\r\n"):
                 if b"/readyz" in head:
+                    self.checks.append(self.status)
                     end = b" \r\ncontent-length: 0\r\nconnection: close\r\n\r\n"
                     writer.write(f"HTTP/1.1 {self.status}".encode() + end if self.status else b"")
                     break
@@ -183,7 +185,9 @@ def test_a_connection_from_a_time_without_ready_servers_is_closed_if_its_server_
             while await (client := await cluster.connect()).ask() != "a":
                 client.writer.close()
             a.status = 200
-            await until(lambda: are_reached("a"))
+            # Random choices may all reach it too. Only a second check shows that haproxy has seen the first.
+            await poll_async(lambda: a.checks.count(200) >= 2, WAIT_TIMEOUT)
+            assert await are_reached("a")
             assert await client.ask() == "a", "a recovery closes nothing"
             a.status, b.status = None, 200
             async with asyncio.timeout(WAIT_TIMEOUT):
