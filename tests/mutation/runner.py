@@ -96,6 +96,7 @@ class _Trace:
         patterns = [f"{package}/*" for package in {path.partition("/")[0] for path in sources}]
         self._tracer = coverage.Coverage(data_file=None, config_file=False, include=patterns)
         self._tracer.set_option("run:disable_warnings", ["no-data-collected"])
+        self._tracer.set_option("run:core", "ctrace")  # the default core reports a line only the first time
         self._context = ""
         self._starters: set[str] = set()
         self._tracer.start()
