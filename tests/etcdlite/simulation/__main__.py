@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import logging
+import multiprocessing
 import sys
 import time
 import traceback
@@ -36,8 +37,11 @@ def main() -> int:
     options = parser.parse_args()
     began, outcomes = time.monotonic(), []
     seeds = range(options.start, options.start + options.seeds)
+    forks = multiprocessing.get_context("fork")  # a new process cannot import a package's __main__
     # Most seeds tear a write, and the warnings about that would bury the result.
-    with ProcessPoolExecutor(initializer=logging.disable, initargs=(logging.WARNING,)) as pool:
+    with ProcessPoolExecutor(
+        mp_context=forks, initializer=logging.disable, initargs=(logging.WARNING,)
+    ) as pool:
         for seed, result in zip(seeds, pool.map(run, seeds), strict=True):
             if isinstance(result, str):
                 print(result, file=sys.stderr)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
 from collections.abc import Callable
 
 import pytest
@@ -22,6 +24,7 @@ from etcdlite.wal.memory import MemoryDisk, MemoryFile
 from etcdlite.wal.records import WalCorrupt
 from tests.etcdlite.simulation import lostwrite
 from tests.etcdlite.simulation.__main__ import run as run_seed
+from tests.support.needs import ROOT
 from tests.support.seeds import seeds
 
 pytestmark = pytest.mark.medium
@@ -243,3 +246,9 @@ def test_a_failed_seed_shows_messages_and_members(monkeypatch: pytest.MonkeyPatc
     history, _, traceback = report.partition("\n\n")
     assert "sender=" in history and ": leader in term " in history
     assert traceback.startswith("Traceback")
+
+
+def test_the_command_of_make_simulate_and_of_the_lab_runs_its_seeds() -> None:
+    command = [sys.executable, "-m", "tests.etcdlite.simulation", "--seeds", "2"]
+    summary = subprocess.check_output(command, cwd=ROOT, text=True).splitlines()[0]
+    assert summary.startswith("2 seeds in ") and summary.endswith(", 0 violations")
