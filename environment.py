@@ -33,7 +33,7 @@ FIT = f"import ensurepip, ssl, sysconfig, venv; assert sysconfig.get_python_vers
 # A cluster imports nothing from these folders: the libraries' own tests, and the tools of the build.
 NOT_COMPILED = {"tests", "distutils", "f2py", "grpc_tools", "hatchling", "pip", "setuptools"}
 SCHEMAS = "kubernetes-validate"
-HOST_PROGRAM = "hardway-init"  # the first process of a host has this name, the host's, and the state folder
+HOST_PROGRAM = "hardway-init"  # a host's first process has the command line `hardway-init HOST STATE_FOLDER`
 
 
 def is_fit(python: str | Path) -> bool:

@@ -84,8 +84,8 @@ class Patience:
         self._failures += 1
 
 
-def insist(workers: Sequence[Patience], request: Callable[[HostAccess], None]) -> None:
-    """Send the request to all workers in parallel, until each has served it. Raises LoadError.
+def retry_on_all(workers: Sequence[Patience], request: Callable[[HostAccess], None]) -> None:
+    """Send the request to all workers in parallel, and retry it until it succeeds. Raises LoadError.
 
     The caller's thread waits between the attempts, so that Ctrl-C ends the retries.
     """
@@ -127,7 +127,7 @@ class Delivery:
     def _pin(self, patience: Patience) -> None:
         patience.prolong()
         try:
-            insist([patience], lambda worker: nodes.pin_loaded(worker, [self.archive]))
+            retry_on_all([patience], lambda worker: nodes.pin_loaded(worker, [self.archive]))
         except LoadError as error:
             self.problems.append(f"the image is not pinned on {error}")
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from deploy.access.goals import Reporter
 from deploy.images import cleanup, folder, nodes, sources, stored
 from deploy.images.cleanup import Workers
-from deploy.images.delivery import TIMEOUT, Delivery, Patience, Progress, insist
+from deploy.images.delivery import TIMEOUT, Delivery, Patience, Progress, retry_on_all
 from deploy.images.errors import LoadError
 from ociimage import layers
 from ociimage.errors import BadImage
@@ -101,7 +101,8 @@ class Loader:
             raise LoadError("it is not loaded; `hardway load --list` shows the names")
         pins = {pin for archive in archives for pin in archive.pinned}
         pins_in_use = {pin for archive in archives for pin in archive.pins_without(name)}
-        insist(self._patient_workers(), partial(nodes.remove_loaded, names={name, *(pins - pins_in_use)}))
+        remove = partial(nodes.remove_loaded, names={name, *(pins - pins_in_use)})
+        retry_on_all(self._patient_workers(), remove)
         stored.remove(self._directory, name)
         self._progress.step(f"{name}: removed")
 
