@@ -230,6 +230,7 @@ clean: $(if $(wildcard .state/lab .state/labs),$(READY)) ## Stop the cluster, an
 		echo "kept $(VENV), since .state still has:" $$(ls -A .state); \
 		echo "\`$(BIN)/hardway --state .state/NAME clean\` removes another cluster"; \
 	else \
+		$(QUOTED_PYTHON) environment.py unused $(VENV) || exit; \
 		rm -rf $(VENV) apimachinery/schema/table.json apimachinery/api.pyi; \
 		for name in $(patsubst proto/%.proto,%,$(shell find proto -name '*.proto')); do \
 			rm -f $${name}_pb2.py $${name}_pb2.pyi $${name}_pb2_grpc.py; \
@@ -243,7 +244,7 @@ $(READY): pyproject.toml requirements.lock hatch_build.py hardway/importhook.py 
 	@$(LOCKED) sh -c '$(IS_IN_PLACE) && [ -e $@ ] && [ -z "$$(find $^ -newer $@)" ] || $(MAKE) --silent environment MORE_LIBRARIES=$(MORE_LIBRARIES) MEANWHILE=$(MEANWHILE)'
 
 environment:
-	@$(IS_IN_PLACE) || $(QUOTED_PYTHON) environment.py unused $(VENV)
+	@$(IS_IN_PLACE) || $(QUOTED_PYTHON) environment.py replace $(VENV)
 	@echo "Setting up $(VENV). The first time, this takes a few minutes."
 	@# Only root can remove the cached data of containerd, which does no harm there.
 	@$(IS_IN_PLACE) || rm -rf $(VENV) 2> /dev/null || test ! -e $(BIN)

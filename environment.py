@@ -4,7 +4,8 @@ It also runs on an older Python, in order to find the supported one or to say th
 
 python3 environment.py choose PYTHON      prints the better one of this Python and the system's
 python3 environment.py check CHECKOUT     fails if this machine can have no cluster
-python3 environment.py unused FOLDER      fails if this environment must not be replaced yet
+python3 environment.py unused FOLDER      fails if a cluster runs from this environment
+python3 environment.py replace FOLDER     fails if this environment must not be replaced yet
 python3 environment.py create FOLDER      runs `venv`, if the lock covers this Python
 python3 environment.py pip LOCK           installs the version of pip that a lock file has
 python3 environment.py schemas LOCK       installs the API's schemas, without the rest of their package
@@ -78,26 +79,37 @@ def _running_clusters(folder: Path) -> set[str]:
     for process in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError, ValueError):  # the process has exited, or has fewer arguments
             program, _, state, *_ = os.fsdecode((process / "cmdline").read_bytes()).split("\0")
-            if program != HOST_PROGRAM:
-                continue
-            try:
-                uses_folder = f" {folder}/" in os.fsdecode((process / "maps").read_bytes())
-            except PermissionError:  # the cluster runs as root
-                uses_folder = Path(state).is_relative_to(folder.parent)
-            if uses_folder:
+            if program == HOST_PROGRAM and _runs_from(folder, process, Path(state)):
                 found.add(state)
     return found
 
 
-def require_unused(folder: Path) -> int:
-    """Fail if this Python cannot replace the environment, or if a cluster still needs the environment."""
-    require_version()
-    if (folder / f"bin/python{VERSION}").exists() or not (states := _running_clusters(folder.resolve())):
+def _runs_from(folder: Path, host: Path, state: Path) -> bool:
+    """True if a host's first process, which is a folder in /proc, uses the environment in `folder`."""
+    try:
+        return f" {folder}/" in os.fsdecode((host / "maps").read_bytes())
+    except PermissionError:  # the cluster runs as root, but everyone can read its mount table
+        mounts = os.fsdecode((host / "mountinfo").read_bytes())
+        escaped = re.sub(r"[ \t\n\\]", lambda found: f"\\{ord(found[0]):03o}", str(folder))
+        return f" {escaped}/" in mounts or state.is_relative_to(folder.parent)
+
+
+def require_unused(folder: Path, change: str = "removed") -> int:
+    """Fail if a cluster runs from the environment, and print the commands that stop each one."""
+    if not (states := _running_clusters(folder.resolve())):
         return 0
-    print(f"{folder} must be rebuilt for Python {VERSION}. First stop what runs from it:", file=sys.stderr)
+    print(f"{folder} cannot be {change} while a cluster runs from it. First run:", file=sys.stderr)
     for state in sorted(states):
         print(f"    {shlex.join([f'{folder}/bin/hardway', '--state', state, 'down'])}", file=sys.stderr)
     return 1
+
+
+def require_replaceable(folder: Path) -> int:
+    """Fail if this Python cannot replace the environment, or if a cluster still needs the environment."""
+    require_version()
+    if (folder / f"bin/python{VERSION}").exists():
+        return 0  # the checkout was renamed, so only a new environment can stop its cluster
+    return require_unused(folder, f"rebuilt for Python {VERSION}")
 
 
 def create(folder: Path) -> int:
@@ -175,6 +187,7 @@ if __name__ == "__main__":
         "choose": choose,
         "check": check,
         "unused": require_unused,
+        "replace": require_replaceable,
         "create": create,
         "pip": install_pip,
         "schemas": install_schemas,

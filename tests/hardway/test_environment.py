@@ -21,6 +21,13 @@ from deploy.plan.state import INIT
 SCRIPT = Path(__file__).parents[2] / "environment.py"
 
 
+def read_as_a_user(path: Path) -> bytes:
+    if path.name == "maps":
+        raise PermissionError
+    with path.open("rb") as file:
+        return file.read()
+
+
 @pytest.mark.parametrize(
     ("built_with", "system", "own_is_chosen"),
     [
@@ -45,7 +52,7 @@ def test_an_optimised_python_is_chosen(
     assert shlex.split(capsys.readouterr().out) == [sys.executable if own_is_chosen else str(link)]
 
 
-@pytest.mark.parametrize("command", ["create", "unused"])
+@pytest.mark.parametrize("command", ["create", "replace"])
 @pytest.mark.parametrize("minor", [13, 15])
 def test_a_python_outside_of_the_lock_gets_one_line(tmp_path: Path, minor: int, command: str) -> None:
     program = (
@@ -72,26 +79,37 @@ def test_a_python_outside_of_the_lock_gets_one_line(tmp_path: Path, minor: int, 
 def test_the_environment_of_a_running_cluster_is_not_replaced(
     tmp_path, monkeypatch, capsys, program, library, python, may_read_maps, is_refused
 ) -> None:
-    checkout, read_bytes = tmp_path / "my checkout", Path.read_bytes
+    checkout = tmp_path / "my checkout"
     (checkout / library / "bin").mkdir(parents=True)
     copy = shutil.copy("/bin/sh", checkout / library / "bin" / python)
     (checkout / "host").write_text("echo; read line")
-
-    def read_as_a_user(path: Path) -> bytes:
-        if path.name == "maps":
-            raise PermissionError
-        return read_bytes(path)
-
     monkeypatch.chdir(checkout)
     if not may_read_maps:
         monkeypatch.setattr(Path, "read_bytes", read_as_a_user)
     command = [program, "host", state := checkout / ".state/lab"]
     with subprocess.Popen(command, executable=copy, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as host:
         host.stdout.readline()
-        assert environment.require_unused(Path(".venv")) == is_refused
+        assert environment.require_replaceable(Path(".venv")) == is_refused
     advice = [f"    .venv/bin/hardway --state '{state}' down"] if is_refused else []
     assert capsys.readouterr().err.splitlines()[1:] == advice
-    assert environment.require_unused(Path(".venv")) == 0
+    assert environment.require_replaceable(Path(".venv")) == 0
+
+
+@pytest.mark.needs("root")
+@pytest.mark.parametrize(("mounted", "is_refused"), [(".venv", True), (".venv2", False)])
+def test_a_user_finds_the_cluster_of_root_whose_state_is_outside_the_checkout(
+    tmp_path, monkeypatch, capsys, mounted, is_refused
+) -> None:
+    checkout, state = tmp_path / "my checkout", tmp_path / "state"
+    (programs := checkout / mounted / "bin").mkdir(parents=True)
+    (tmp_path / "host").write_text("echo; read line")
+    monkeypatch.setattr(Path, "read_bytes", read_as_a_user)
+    script = f'mount --bind "$1" "$1" && exec -a {INIT} sh host "$2"'
+    command = ["unshare", "--mount", "bash", "-c", script, "bash", programs, state]
+    with subprocess.Popen(command, cwd=tmp_path, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as host:
+        assert host.stdout.readline()
+        assert environment.require_unused(checkout / ".venv") == is_refused
+    assert (f"--state {state} down" in capsys.readouterr().err) == is_refused
 
 
 def test_a_supported_python_is_found_beside_an_old_one(

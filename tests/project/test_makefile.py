@@ -68,6 +68,14 @@ def test_an_environment_is_kept_if_it_cannot_be_replaced(checkout: Path) -> None
     assert old.exists()
 
 
+@pytest.mark.parametrize("is_in_use", [True, False])
+def test_clean_keeps_an_environment_from_which_a_cluster_runs(checkout: Path, is_in_use: bool) -> None:
+    assert status(checkout) == 0
+    (checkout / "python").write_text(f"[ $2 = unused ] && exit {int(is_in_use)}")
+    done = subprocess.run(["make", "clean", "PYTHON=sh python"], cwd=checkout, capture_output=True)
+    assert (checkout / ".venv").exists() == bool(done.returncode) == is_in_use
+
+
 def test_a_renamed_checkout_gets_a_new_environment(checkout: Path, tmp_path: Path) -> None:
     assert [status(checkout, code) for code in (0, 3, 4, 1, 127)] == [0, 0, 0, 2, 2]
     assert (checkout / "built").read_text() == "\n"
