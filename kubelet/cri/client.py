@@ -35,7 +35,8 @@ from kubelet.cri.pb import snapshots_pb2_grpc as snapshot_stubs
 from ociimage import ownimages
 
 EVENTS = "/containerd.services.events.v1.Events/Subscribe"
-MOUNTS_IMAGES = (2, 1)  # the first version of containerd that mounts images into containers
+MOUNTS_IMAGES = (2, 2)
+"""The first version of containerd that fully supports image volumes. Version 2.1 ignores their `subPath`."""
 
 
 @instrumented
@@ -102,8 +103,7 @@ class CriRuntime:
         if self._containerd is None:
             about = await self.version()
             old = about.runtime_name == "containerd" and version_of(about.runtime_version) < MOUNTS_IMAGES
-            message = await self.status_in_full() if old else pb.StatusResponse()
-            self._containerd = snapshotter_in(message.info.get("config", "")) if old else ""
+            self._containerd = snapshotter_of((await self.filesystems()).images) if old else ""
         return self._containerd
 
     async def announce(self, heard: Callable[[], None]) -> None:
@@ -314,12 +314,10 @@ def cdi_in(settings: str) -> bool:
         return True
 
 
-def snapshotter_in(settings: str) -> str:
-    """The name of containerd's snapshotter, from its settings."""
-    try:
-        return str(json.loads(settings)["containerd"]["snapshotter"])
-    except ValueError, LookupError, TypeError:
-        return "overlayfs"
+def snapshotter_of(folder: str) -> str:
+    """The name of containerd's snapshotter, from its folder. The status of version 2 lacks that setting."""
+    _, is_default_folder, name = folder.rpartition("/io.containerd.snapshotter.v1.")
+    return name if is_default_folder else "overlayfs"
 
 
 def version_of(text: str) -> tuple[int, ...]:

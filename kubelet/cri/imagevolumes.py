@@ -1,4 +1,4 @@
-"""Image volumes for containerd before 2.1, which cannot mount images into containers.
+"""Image volumes for containerd before 2.2, which cannot mount an image, or a part of one, into a container.
 
 containerd's own API provides a read-only snapshot of an image's files. It is mounted in a directory of the
 pod's sandbox below `root`, and the container gets this directory as a normal mount. Removing the sandbox

@@ -43,9 +43,16 @@ state = "{root}/state"
 [plugins."io.containerd.grpc.v1.cri"]
   restrict_oom_score_adj = true
   sandbox_image = "{pause}"
+  [plugins."io.containerd.grpc.v1.cri".containerd]
+    snapshotter = "{snapshotter}"
+    # Without a runtime in this section, version 2 ignores the snapshotter.
+    runtimes.runc.runtime_type = "io.containerd.runc.v2"
   [plugins."io.containerd.grpc.v1.cri".cni]
     bin_dir = "{plugins}"
     conf_dir = "{root}/cni"
+[[plugins."io.containerd.transfer.v1.local".unpack_config]]
+  platform = "linux"
+  snapshotter = "{snapshotter}"
 """
 
 
@@ -109,6 +116,7 @@ class Containerd:
     root: Path
     name: str
     process: subprocess.Popen[bytes]
+    snapshotter: str
 
     @property
     def endpoint(self) -> str:
@@ -122,8 +130,8 @@ class Containerd:
         archive = self.root / "image.tar"
         archive.write_bytes(oci_image(name, command))
         socket = f"{self.root}/containerd.sock"
-        load = ["ctr", "-a", socket, "-n", "k8s.io", "images", "import", str(archive)]
-        subprocess.run(self.inside(*load), check=True, capture_output=True)
+        load = ["ctr", "-a", socket, "-n", "k8s.io", "images", "import", "--snapshotter", self.snapshotter]
+        subprocess.run(self.inside(*load, str(archive)), check=True, capture_output=True)
 
     def stop(self) -> None:
         """Stop the daemon and its shims, and remove the remaining cgroups."""
@@ -138,11 +146,12 @@ class Containerd:
                 (hierarchy / self.name).rmdir()
 
 
-def start(root: Path, name: str) -> Containerd:
+def start(root: Path, name: str, snapshotter: str = "overlayfs") -> Containerd:
     """Start a daemon and load its images. Raises RuntimeError with its log if it does not start."""
     for directory in ("root", "state", "cni"):
         (root / directory).mkdir(parents=True)
-    (root / "config.toml").write_text(CONFIG.format(root=root, pause=PAUSE, plugins=installed.cni_folder()))
+    config = CONFIG.format(root=root, pause=PAUSE, plugins=installed.cni_folder(), snapshotter=snapshotter)
+    (root / "config.toml").write_text(config)
     ipam = {"type": "host-local", "subnet": "10.222.0.0/24", "dataDir": f"{root}/ipam"}
     plugins = [{"type": "bridge", "bridge": "test0", "isGateway": True, "ipam": ipam}]
     (root / "cni" / "10-test.conflist").write_text(
@@ -155,7 +164,7 @@ def start(root: Path, name: str) -> Containerd:
         ["unshare", "-n", "-m", "sh", "-c", script, str(root / "config.toml")], stdout=log, stderr=log
     )
     log.close()
-    made = Containerd(root, name, process)
+    made = Containerd(root, name, process, snapshotter)
     deadline = time.monotonic() + 20
     while not (root / "containerd.sock").exists():
         if process.poll() is not None or time.monotonic() > deadline:
@@ -167,10 +176,10 @@ def start(root: Path, name: str) -> Containerd:
 
 
 @contextmanager
-def running(name: str) -> Iterator[Containerd]:
+def running(name: str, snapshotter: str = "overlayfs") -> Iterator[Containerd]:
     """Run a daemon during the block, in a folder that is short enough for its sockets."""
     with short_folder() as root:
-        daemon = start(root, name)
+        daemon = start(root, name, snapshotter)
         try:
             yield daemon
         finally:

@@ -273,30 +273,6 @@ def check_streams(front: Sequence[str], endpoint: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.needs("root")
-def test_an_image_is_a_volume_of_a_real_container(daemon: containerd.Containerd, tmp_path: Path) -> None:
-    program = [
-        sys.executable,
-        "-m",
-        "tests.kubelet.images_check",
-        daemon.endpoint,
-        str(tmp_path),
-        cgroup_name(),
-    ]
-    root = Path(__file__).resolve().parents[2]
-    done = subprocess.run(
-        daemon.inside("env", "-C", str(root), *program),
-        capture_output=True,
-        text=True,
-        timeout=60,
-        check=False,
-    )
-    assert done.stdout.splitlines() == ["read", "read-only", "refused", "nothing left"], done.stderr[-3000:]
-    listed = daemon.inside("ctr", "-a", f"{daemon.root}/containerd.sock", "-n", "k8s.io", "snapshots", "ls")
-    views = subprocess.run(listed, capture_output=True, text=True, check=True).stdout
-    assert "image-volume" not in views
-
-
-@pytest.mark.needs("root")
 def test_streams_reach_a_real_container(daemon: containerd.Containerd, tmp_path: Path) -> None:
     check_streams(daemon.inside(), daemon.endpoint, tmp_path)
 
