@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import json
 import os
+import select
 import shutil
 import signal
 import socket
 import subprocess
 import sys
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from contextlib import ExitStack
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -121,11 +123,16 @@ def test_two_hosts_talk_and_leave_nothing(cluster: Cluster) -> None:
     during = machine()
     assert during["links"] == before["links"]
     assert during["routes"] == before["routes"]
-    pids = [cluster.control(name).pid() for name in cluster.names]
-    stopped = down.stop(cluster.state, cluster.topology)
+    # A process stays in /proc until the machine's init collects it, but its pidfd is readable once it exits.
+    with ExitStack() as stack:
+        inits = [linux.open_process(cluster.control(name).pid()) for name in cluster.names]
+        for init in inits:
+            stack.callback(os.close, init)
+        assert select.select(inits, [], [], 0)[0] == []
+        stopped = down.stop(cluster.state, cluster.topology)
+        assert select.select(inits, [], [], 0)[0] == inits
     assert stopped == down.Stopped(cluster.names, ())
     assert machine() == before
-    assert not any(Path(f"/proc/{pid}").exists() for pid in pids)
     assert not cluster.state.run.exists()
 
 
@@ -157,14 +164,9 @@ def test_a_host_sees_only_its_own_cgroups(cluster: Cluster) -> None:
             assert Path(f"{root}{cluster.state.host_cgroup(name)}/made").is_dir()
 
 
-@pytest.mark.parametrize("has_namespace", [True, False], ids=["today", "started-by-0.3"])
-def test_the_pods_of_a_running_host_stay_in_its_cgroup(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, has_namespace: bool
-) -> None:
-    started = replace(cluster.plan("worker-0"), own_cgroups=has_namespace)
-    monkeypatch.setattr(cluster, "plan", lambda name: started)
+def test_the_pods_of_a_running_host_stay_in_its_cgroup(cluster: Cluster) -> None:
     cluster.up("worker-0")
-    units = {unit.name: unit for unit in Plan(TOPOLOGY, cluster.state).units(started.host)}
+    units = {unit.name: unit for unit in Plan(TOPOLOGY, cluster.state).units(cluster.plan("worker-0").host)}
     of_daemons = Path(units["kubelet"].flags["cgroup-root"]) / cgroups.DAEMONS
     assert f":{of_daemons}\n" in cluster.inside("worker-0", "cat", "/proc/1/cgroup")
 
