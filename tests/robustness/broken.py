@@ -6,6 +6,7 @@ code.
 
 from __future__ import annotations
 
+import random
 import sys
 import threading
 import time
@@ -25,11 +26,20 @@ LATE_SECONDS = 0.1
 
 
 def stale_reads() -> None:
-    """Serve linearizable reads at once, from the state that this member has applied."""
+    """Serve linearizable reads at once, from the state that this member has applied.
+
+    Such a read is wrong only on a member that lags, so each sync of the disk takes a random time.
+    """
+    sync = PosixFile.sync
 
     async def confirm(self: Requests) -> None:
         return
 
+    def slow_sync(self: PosixFile) -> None:
+        time.sleep(random.uniform(0, LATE_SECONDS))
+        sync(self)
+
+    PosixFile.sync = slow_sync  # type: ignore[method-assign]
     Requests.confirm = confirm  # type: ignore[method-assign]
 
 
