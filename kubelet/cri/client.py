@@ -12,7 +12,7 @@ from __future__ import annotations
 import contextlib
 import json
 import re
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -35,8 +35,8 @@ from kubelet.cri.pb import snapshots_pb2_grpc as snapshot_stubs
 from ociimage import ownimages
 
 EVENTS = "/containerd.services.events.v1.Events/Subscribe"
-MOUNTS_IMAGES = (2, 2)
-"""The first version of containerd that fully supports image volumes. Version 2.1 ignores their `subPath`."""
+MOUNTS_IMAGES = (2, 1)  # the first version of containerd that mounts images into containers
+MOUNTS_SUB_PATHS = (2, 2)  # the first one that does not ignore the `subPath` of such a mount
 
 
 @instrumented
@@ -59,8 +59,6 @@ class CriRuntime:
         self.endpoint, self._image_endpoint, self._timeout = endpoint, image_endpoint or endpoint, timeout
         self._image_channel: StubChannel | None = None
         self._images = ImageVolumes(images, self._snapshotter, self._chain, self._snapshots)
-        # The snapshotter of an old containerd; "" for a runtime that mounts images itself.
-        self._containerd: str | None = None
         self._channel: StubChannel | None = None
         self._stubs: tuple[Any, Any] | None = None
 
@@ -99,12 +97,13 @@ class CriRuntime:
         return chain_in(response.info.get("info", ""))
 
     async def _snapshotter(self) -> str:
-        """The snapshotter, if this is a containerd that cannot mount images into containers; otherwise ""."""
-        if self._containerd is None:
-            about = await self.version()
-            old = about.runtime_name == "containerd" and version_of(about.runtime_version) < MOUNTS_IMAGES
-            self._containerd = snapshotter_of((await self.filesystems()).images) if old else ""
-        return self._containerd
+        return snapshotter_of((await self.filesystems()).images)
+
+    async def _can_mount(self, images: Sequence[pb.Mount]) -> bool:
+        """False if the runtime is a containerd that is too old for these image volumes."""
+        needed = MOUNTS_SUB_PATHS if any(mount.image_sub_path for mount in images) else MOUNTS_IMAGES
+        about = await self.version()
+        return about.runtime_name != "containerd" or version_of(about.runtime_version) >= needed
 
     async def announce(self, heard: Callable[[], None]) -> None:
         """Follow containerd's own events. Those of CRI are missing before version 1.7."""
@@ -198,7 +197,8 @@ class CriRuntime:
     async def create_container(
         self, sandbox_id: str, config: pb.ContainerConfig, sandbox_config: pb.PodSandboxConfig
     ) -> str:
-        if any(mount.HasField("image") for mount in config.mounts) and await self._snapshotter():
+        images = [mount for mount in config.mounts if mount.HasField("image")]
+        if images and not await self._can_mount(images):
             config = await self._images.replaced(sandbox_id, config)
         request = pb.CreateContainerRequest(
             pod_sandbox_id=sandbox_id, config=config, sandbox_config=sandbox_config

@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 import io
 import json
+import os
 import signal
 import subprocess
 import tarfile
@@ -18,7 +19,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import installed
+from deploy.system import pinned
 from kubelet.linux.cgroups import hierarchies
+from tests.programs import pins
 from tests.support.sockets import short_folder
 
 BUSYBOX = installed.busybox() or Path("/bin/busybox")
@@ -54,6 +57,14 @@ state = "{root}/state"
   platform = "linux"
   snapshotter = "{snapshotter}"
 """
+OWN_FOLDER = """[plugins."io.containerd.snapshotter.v1.{snapshotter}"]
+  root_path = "{root}/snapshots"
+"""
+
+
+def path_with_version_2() -> str:
+    """A PATH on which containerd 2 and its own shim come first."""
+    return f"{pinned.folder_of(pins.CONTAINERD_2)}/root/usr/bin:{os.environ['PATH']}"
 
 
 def oci_image(name: str, command: list[str], **more_settings: object) -> bytes:
@@ -146,11 +157,11 @@ class Containerd:
                 (hierarchy / self.name).rmdir()
 
 
-def start(root: Path, name: str, snapshotter: str = "overlayfs") -> Containerd:
+def start(root: Path, name: str, snapshotter: str = "overlayfs", config: str = CONFIG) -> Containerd:
     """Start a daemon and load its images. Raises RuntimeError with its log if it does not start."""
     for directory in ("root", "state", "cni"):
         (root / directory).mkdir(parents=True)
-    config = CONFIG.format(root=root, pause=PAUSE, plugins=installed.cni_folder(), snapshotter=snapshotter)
+    config = config.format(root=root, pause=PAUSE, plugins=installed.cni_folder(), snapshotter=snapshotter)
     (root / "config.toml").write_text(config)
     ipam = {"type": "host-local", "subnet": "10.222.0.0/24", "dataDir": f"{root}/ipam"}
     plugins = [{"type": "bridge", "bridge": "test0", "isGateway": True, "ipam": ipam}]
@@ -176,10 +187,10 @@ def start(root: Path, name: str, snapshotter: str = "overlayfs") -> Containerd:
 
 
 @contextmanager
-def running(name: str, snapshotter: str = "overlayfs") -> Iterator[Containerd]:
+def running(name: str, snapshotter: str = "overlayfs", config: str = CONFIG) -> Iterator[Containerd]:
     """Run a daemon during the block, in a folder that is short enough for its sockets."""
     with short_folder() as root:
-        daemon = start(root, name, snapshotter)
+        daemon = start(root, name, snapshotter, config)
         try:
             yield daemon
         finally:

@@ -1,7 +1,7 @@
 """Checks image volumes with a real containerd: they are read-only, and nothing is left of them. Runs as a
 program.
 
-Arguments: endpoint, a directory, and the cgroup for the container.
+Arguments: endpoint, a directory, the cgroup for the container, and the `subPath` of the second volume.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from kubelet.cri.pb import api_pb2 as pb
 from tests.kubelet.containerd import IMAGE
 
 
-async def main(endpoint: str, root: Path, group: str) -> None:
+async def main(endpoint: str, root: Path, group: str, part: str) -> None:
     runtime = CriRuntime(endpoint, root / "images")
     config = pb.PodSandboxConfig(
         metadata=pb.PodSandboxMetadata(name="p", uid="u", namespace="ns"),
@@ -26,7 +26,7 @@ async def main(endpoint: str, root: Path, group: str) -> None:
     sandbox = await runtime.run_sandbox(config)
     try:
         image = pb.ImageSpec(image=IMAGE)
-        parts = {"/whole": "", "/part": "bin"}
+        parts = {"/whole": "", "/part": part}
         made = pb.ContainerConfig(
             metadata=pb.ContainerMetadata(name="c"),
             image=image,
@@ -42,15 +42,16 @@ async def main(endpoint: str, root: Path, group: str) -> None:
         async def run(*command: str) -> ExecResult:
             return await runtime.exec_sync(container, list(command), 10)
 
-        whole = await run("/whole/bin/busybox", "sh", "-c", "test -e /part/sleep")
+        whole = await run("/whole/bin/busybox", "sh", "-c", f"test -e /part/{'sleep' if part else 'bin'}")
         print("read" if whole.exit_code == 0 else whole.stderr)
         print("write" if (await run("mkdir", "/whole/x")).exit_code == 0 else "read-only")
-        made.mounts[1].image_sub_path = "absent"
-        made.metadata.attempt = 1
-        try:
-            await runtime.create_container(sandbox, made, config)
-        except RuntimeFailure as error:
-            print("refused" if "/part" in str(error) else error)
+        if part:
+            made.mounts[1].image_sub_path = "absent"
+            made.metadata.attempt = 1
+            try:
+                await runtime.create_container(sandbox, made, config)
+            except RuntimeFailure as error:
+                print("refused" if "/part" in str(error) else error)
     finally:
         await runtime.remove_sandbox(sandbox)
         await runtime.close()
@@ -59,4 +60,4 @@ async def main(endpoint: str, root: Path, group: str) -> None:
 
 
 if __name__ == "__main__":
-    asyncio.run(main(sys.argv[1], Path(sys.argv[2]), sys.argv[3]))
+    asyncio.run(main(sys.argv[1], Path(sys.argv[2]), sys.argv[3], sys.argv[4]))

@@ -11,11 +11,9 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from deploy.system import pinned
 from kubelet.embedded.isolation import ONE_IDENTITY
-from tests.kubelet import embedded
+from tests.kubelet import containerd, embedded
 from tests.kubelet.criconfigs import cgroup_name
-from tests.programs import pins
 from tests.real.images.building import CONTAINERS
 from tests.real.images.formats import FORMATS
 from tests.real.images.playing import CGROUP_VARIABLE, Outcome
@@ -67,8 +65,8 @@ def outcomes(runtime: str, tmp_path_factory: pytest.TempPathFactory) -> dict[str
     # The test has no way out, so a proxy of the machine would only fail.
     environment = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
     environment[CGROUP_VARIABLE] = cgroup_name()
-    if runtime == JUDGE:  # its own shim comes first
-        environment["PATH"] = f"{pinned.folder_of(pins.CONTAINERD_2)}/root/usr/bin:{os.environ['PATH']}"
+    if runtime == JUDGE:
+        environment["PATH"] = containerd.path_with_version_2()
 
     def play() -> None:
         command = [sys.executable, "-m", "tests.real.images.node", runtime, str(folder)]
