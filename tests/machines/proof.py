@@ -46,7 +46,7 @@ NETWORK = {
     "services": "10.32.0.0/24",
     "clusterDNS": "10.32.0.10",
 }
-SERVICE = "10.32.0.80"
+SERVICE = "10.32.0.12"  # one of the first 16 addresses, which the API server gives to other Services last
 # A terminating pod serves for some more seconds, until all nodes know of it.
 APPLICATION = f"""
 apiVersion: apps/v1

@@ -60,7 +60,7 @@ spec:
   - name: web
     image: busybox:1.35
     command: [httpd, -f, -p, "8080"]
-    startupProbe: {httpGet: &database {host: 10.32.0.77, port: 8080, path: /rows}, periodSeconds: 1, failureThreshold: 600}
+    startupProbe: {httpGet: &database {host: 10.32.0.13, port: 8080, path: /rows}, periodSeconds: 1, failureThreshold: 600}
     livenessProbe: {httpGet: *database, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 3}
 ---
 apiVersion: batch/v1

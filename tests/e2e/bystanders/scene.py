@@ -35,7 +35,7 @@ DATABASE = """\
  spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}}
 ---
 {apiVersion: v1, kind: Service, metadata: {name: db, namespace: mine},
- spec: {clusterIP: 10.32.0.77, selector: {app: db}, ports: [{port: 8080}]}}
+ spec: {clusterIP: 10.32.0.13, selector: {app: db}, ports: [{port: 8080}]}}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
