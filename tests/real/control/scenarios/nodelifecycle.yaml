@@ -60,7 +60,11 @@ nothing-is-evicted-from-a-small-zone-that-is-mostly-down:
 - nodes: {a: *zone}
 - create Node/$ns-b: *zone
 - create Node/$ns-c: *zone
+# The real manager queues a node for its taint before it judges the zone, so the zone must be mostly down before d comes.
+- create Node/$ns-e: *zone
+- events Node/$ns-e: ["Normal RegisteredNode: Node $ns-e event: Registered Node $ns-e in Controller"]
 - create Node/$ns-d: &down {<<: *zone, conditions: [{type: Ready, status: "False"}]}
+- report Node/$ns-e: "True"
 - {keep Node/$ns-d: {taints: ["*/not-ready:NoSchedule"]}, for: 4}
 - report Node/$ns-b: "True"
 - expect Node/$ns-d: {taints: *not-ready}
