@@ -23,6 +23,7 @@ from etcdlite.wal.disk import PosixDisk, PosixFile
 
 EVERY = 40  # events between two lies
 LATE_SECONDS = 0.1
+LONGEST_SYNC_SECONDS = 0.1
 
 
 def stale_reads() -> None:
@@ -36,7 +37,7 @@ def stale_reads() -> None:
         return
 
     def slow_sync(self: PosixFile) -> None:
-        time.sleep(random.uniform(0, LATE_SECONDS))
+        time.sleep(random.uniform(0, LONGEST_SYNC_SECONDS))
         sync(self)
 
     PosixFile.sync = slow_sync  # type: ignore[method-assign]
