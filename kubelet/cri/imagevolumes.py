@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import logging
 from collections.abc import Awaitable, Callable, Iterable
 from datetime import UTC, datetime
 from pathlib import Path
@@ -22,6 +23,8 @@ from kubelet.base import safepaths
 from kubelet.cri.interface import NotFound, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.pb import snapshots_pb2 as snapshots
+
+log = logging.getLogger(__name__)
 
 NAMESPACE = (("containerd-namespace", "k8s.io"),)
 """containerd's namespace for CRI images, as gRPC metadata."""
@@ -75,6 +78,10 @@ class ImageVolumes:
                 request = snapshots.ViewSnapshotRequest(
                     snapshotter=await self._snapshotter(), key=_key(path), parent=chain, labels=labels
                 )
+                log.info(
+                    "containerd is too old for this image volume, so the kubelet mounts it",
+                    extra={"image": image, "sandbox": sandbox, "snapshotter": request.snapshotter},
+                )
                 view = await self._call("View", request)
                 try:
                     await asyncio.to_thread(_mount, view.mounts, path)
@@ -88,7 +95,7 @@ class ImageVolumes:
             await self._call("Remove", request)
 
     async def release(self, sandbox: str) -> None:
-        """Unmount the images of a sandbox that was removed. Idempotent. Raises `RuntimeFailure`."""
+        """Unmount the images of a sandbox that is being removed. Idempotent. Raises `RuntimeFailure`."""
         directory = self._root / sandbox
         try:
             for path in await asyncio.to_thread(strictpath.glob, directory, "*"):

@@ -10,10 +10,22 @@ import asyncio
 import sys
 from pathlib import Path
 
+import pytest
+
 from kubelet.cri.client import CriRuntime
 from kubelet.cri.interface import ExecResult, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
 from tests.kubelet.containerd import IMAGE
+
+
+async def check_that_a_failed_removal_is_retried(runtime: CriRuntime, sandbox: str, mounts: Path) -> None:
+    """The kubelet tries again only while the runtime lists the sandbox."""
+    await asyncio.to_thread(mounts.mkdir, parents=True, exist_ok=True)
+    (obstacle := mounts / "no-folder").touch()
+    with pytest.raises(RuntimeFailure, match="not released"):
+        await runtime.remove_sandbox(sandbox)
+    assert [each.id for each in await runtime.list_sandboxes()] == [sandbox]
+    obstacle.unlink()
 
 
 async def main(endpoint: str, root: Path, group: str, part: str) -> None:
@@ -52,6 +64,8 @@ async def main(endpoint: str, root: Path, group: str, part: str) -> None:
                 await runtime.create_container(sandbox, made, config)
             except RuntimeFailure as error:
                 print("refused" if "/part" in str(error) else error)
+        await runtime.stop_sandbox(sandbox)
+        await check_that_a_failed_removal_is_retried(runtime, sandbox, root / "images" / sandbox)
     finally:
         await runtime.remove_sandbox(sandbox)
         await runtime.close()
