@@ -125,7 +125,7 @@ test-e2e test-browser test-labs labs pictures: $(GROUP)manual
 test-browser test-browser-essential test-install pictures: $(GROUP)browser
 test-fresh: $(GROUP)fresh
 test-unfriendly: $(GROUP)locales
-test-real test-machines test-bare test-released test-install test-unfriendly test-labs labs: $(GROUP)hosts
+test-real test-e2e test-machines test-bare test-released test-install test-unfriendly test-labs labs: $(GROUP)hosts
 
 test-slow: $(TESTS)
 	@$(PYTEST) $(TWO) --part slow
