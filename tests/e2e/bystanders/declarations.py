@@ -146,7 +146,12 @@ SLICES: Mapping[str, tuple[Run, ...]] = {
         Run("restore backup.tar --replace && up", changes="container/*", may_change="emptydir/*"),
     ),
     "addons": (
-        Run("addons add extra.yaml", changes="*/extra */extras.example.com"),
+        # The objects appear one by one after the command, so a pattern would not wait for all of them.
+        Run(
+            "addons add extra.yaml",
+            changes="addon/extra configmaps/extra namespaces/extra persistentvolumeclaims/extra "
+            "customresourcedefinitions/extras.example.com",
+        ),
         Run("addons remove extra", changes="addon/extra configmaps/extra"),
         refused("addons add web/install.yaml"),
     ),
