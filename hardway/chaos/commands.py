@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 import functools
+import math
 import signal
 import sys
 import time
@@ -29,6 +30,7 @@ from hardway.chaos.running import preflight
 from hardway.chaos.scenarios import schema
 
 Commands = argparse._SubParsersAction
+LONGEST_SLEEP_SECONDS = 0.5
 
 
 def options(chaos: argparse.ArgumentParser) -> None:
@@ -341,9 +343,10 @@ def _wait(fault: str, duration: float | None) -> None:
     with contextlib.suppress(KeyboardInterrupt):
         ends = "until you press Ctrl-C" if duration is None else f"for {duration:g} s"
         print(f"{fault}: active {ends}", flush=True)
-        if duration is None:
-            signal.pause()
-        time.sleep(duration or 0.0)
+        deadline = math.inf if duration is None else time.monotonic() + duration
+        # Python notices a signal that arrives just before a sleep only when that sleep ends.
+        while (remaining := deadline - time.monotonic()) > 0:
+            time.sleep(min(remaining, LONGEST_SLEEP_SECONDS))
 
 
 def _final_line(entry: Entry, where: str, handle: active.Handle) -> str:
