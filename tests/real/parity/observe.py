@@ -24,7 +24,9 @@ VARYING = (
     (r"(used|capacity): \d+", r"\1: N"),
     (r"rpc error: code = \w+ desc = ", ""),
 )
-UNDER_LOAD = re.compile("failed to sync .* cache|timed out|deadline exceeded|errored")
+SLOW_CACHE = re.compile("failed to sync .* cache")
+"""On a busy machine, either kubelet may report this before it knows whether a Secret or ConfigMap exists."""
+UNDER_LOAD = re.compile(f"{SLOW_CACHE.pattern}|timed out|deadline exceeded|errored")
 """Events that either kubelet may have on a busy machine."""
 
 
@@ -112,7 +114,11 @@ def holds(condition: str, pod: Object | None, events: Iterable[Object]) -> bool:
             and conditions.get("PodReadyToStartContainers", {}).get("status") != "True"
         ),
         "condition": lambda: state in _words(conditions.get(name, {}), "status", "reason"),
-        "container": lambda: any(each["name"] == name for each in every) and state in look(pod)[name],
+        "container": lambda: (
+            any(each["name"] == name for each in every)
+            and state in (described := look(pod)[name])
+            and not SLOW_CACHE.search(described)
+        ),
         "resized": lambda: current and not any(kind.startswith("PodResize") for kind in conditions),
     }
     return bool(tests[word]())

@@ -117,3 +117,14 @@ def test_on_a_simulated_runtime(play: Callable[..., None], scenario: Scenario) -
         assert not differences(), "\n".join(differences())
 
     play(played)
+
+
+@pytest.mark.parametrize(
+    ("message", "is_reached"),
+    [('secret "none" not found', True), ("failed to sync secret cache: timed out waiting", False)],
+)
+def test_a_step_does_not_end_at_an_error_of_a_busy_machine(message: str, is_reached: bool) -> None:
+    waiting = {"reason": "CreateContainerConfigError", "message": message}
+    container = {"name": "c", "restartCount": 0, "state": {"waiting": waiting}}
+    pod = {"metadata": {}, "status": {"phase": "Pending", "containerStatuses": [container]}}
+    assert observe.holds("container c ConfigError", pod, []) is is_reached
