@@ -112,6 +112,10 @@ def create(cluster: Cluster, pods: dict[str, Object], label: str = "scenario") -
     )
 
 
+def pod_stats(cluster: Cluster, node: str) -> list[Object]:
+    return json.loads(cluster.kubectl("get", "--raw", f"/api/v1/nodes/{node}/proxy/stats/summary"))["pods"]
+
+
 def start(cluster: Cluster, pods: dict[str, Object], label: str = "scenario") -> None:
     """Run the pods on both workers, and wait until both kubelets have measured them."""
     create(cluster, pods, label)
@@ -120,10 +124,9 @@ def start(cluster: Cluster, pods: dict[str, Object], label: str = "scenario") ->
     done_at = time.time()
 
     def is_measured(node: str) -> bool:
-        summary = json.loads(cluster.kubectl("get", "--raw", f"/api/v1/nodes/{node}/proxy/stats/summary"))
         samples = [
             sample
-            for each in summary["pods"]
+            for each in pod_stats(cluster, node)
             if each["containers"]
             for sample in (each["memory"], each["containers"][0]["rootfs"])
         ]
@@ -221,8 +224,24 @@ def test_finished_pods_and_unused_images_go_before_any_pod(workers: Cluster) -> 
     assert workers.get("pod", f"finished.{OURS}")["status"]["phase"] == "Succeeded"
 
 
-def processes(count: int) -> str:
-    return f"for n in $(seq {count}); do sleep 3600 & done"
+PROCESSES = {"most": 30, "less": 5, "important": 50}
+
+
+def processes(name: str) -> str:
+    return f"for n in $(seq {PROCESSES[name]}); do sleep 3600 & done"
+
+
+def until_processes_are_counted(cluster: Cluster) -> None:
+    """The order depends on these counts, which have no time of their own in the summary."""
+
+    def are_counted(node: str) -> bool:
+        counts = {
+            each["podRef"]["name"]: each.get("process_stats", {}).get("process_count", 0)
+            for each in pod_stats(cluster, node)
+        }
+        return all(counts.get(f"{name}.{node}", 0) >= count for name, count in PROCESSES.items())
+
+    eventually("the processes are counted", lambda: all(map(are_counted, NODES)), 180, pause=3)
 
 
 # The resource, what makes it scarce, and the pods in the order of their eviction.
@@ -265,7 +284,11 @@ SCENARIOS = {
     "pids": (
         "pids",
         LOWER_PID_MAX,
-        {"most": pod(processes(30)), "less": pod(processes(5)), "important": pod(processes(50), **HIGH)},
+        {
+            "most": pod(processes("most")),
+            "less": pod(processes("less")),
+            "important": pod(processes("important"), **HIGH),
+        },
     ),
 }
 
@@ -274,6 +297,8 @@ SCENARIOS = {
 def test_the_order_of_evictions(workers: Cluster, name: str) -> None:
     resource, pressure, pods = SCENARIOS[name]
     start(workers, pods)
+    if resource == "pids":
+        until_processes_are_counted(workers)
     if pressure:
         on_workers(workers, pressure)
     else:  # only a pod can fill the cgroup of all pods
