@@ -139,7 +139,9 @@ def evictions(cluster: Cluster) -> dict[str, dict[str, str]]:
     """For each worker, the evicted pods in order, with the first sentence of their reason."""
     events = cluster.get("events", "--field-selector=reason=Evicted")["items"]
     found: dict[str, dict[str, str]] = {node: {} for node in NODES}
-    for event in sorted(events, key=lambda event: event["firstTimestamp"]):
+    # The timestamp has whole seconds, so the order of the writes decides between two evictions in one second.
+    events.sort(key=lambda event: (event["firstTimestamp"], int(event["metadata"]["resourceVersion"])))
+    for event in events:
         name, node = event["involvedObject"]["name"].split(".")
         found[node].setdefault(name, event["message"].partition(". ")[0])
     return found
