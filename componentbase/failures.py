@@ -1,4 +1,8 @@
-"""Keeps a failure with its item: one bad object or peer must stop neither the others nor the daemon.
+"""Turns errors into messages, and keeps a failure with its item.
+
+`explain` gives the text that a command, or a daemon that cannot start, prints in place of a traceback.
+
+`Contained` ensures that one bad object or peer stops neither the others nor the daemon:
 
     for node in nodes:
         with Contained(log, "route not created", node=name(node)):
@@ -12,9 +16,55 @@ Upstream: `runtime.HandleError`.
 
 from __future__ import annotations
 
+import errno
 import logging
+import re
 from types import TracebackType
 from typing import Self
+
+DISK_FULL = "the disk is full"
+TOO_DEEP = "the input is nested too deeply"
+
+# A full disk in the words of the C library, of tar after a short write, and of etcdlite's DatabaseFull.
+_SIGNS_OF_FULL_DISK = re.compile(
+    r"no space left on device|disk quota exceeded|wrote only \d+ of \d+ bytes|is the disk full", re.IGNORECASE
+)
+_NAMES_FULL_DISK = re.compile(r"\bdisk\b.* is full\b")
+_ERRNO_PREFIX = re.compile(r"\[Errno -?\d+\] ")
+
+
+def is_disk_full(failure: BaseException | str) -> bool:
+    """True if an error, or the output of a program, reports a full disk or an exhausted quota."""
+    if isinstance(failure, OSError) and failure.errno in (errno.ENOSPC, errno.EDQUOT):
+        return True
+    return _SIGNS_OF_FULL_DISK.search(str(failure)) is not None
+
+
+def explain(error: BaseException, expected: tuple[type[BaseException], ...] = (OSError,)) -> str | None:
+    """Return a message that names the cause of an error, or None if the error is a bug and needs a traceback.
+
+    An error is no bug if it is one of `expected`. A full disk and input that is nested too deeply are
+    recognised in an error of any class. A group of errors is explained by its first, unless one is a bug.
+    """
+    if isinstance(error, BaseExceptionGroup):
+        messages = [explain(each, expected) for each in error.exceptions]
+        return None if None in messages else messages[0]
+    if isinstance(error, RecursionError):
+        return TOO_DEEP
+    message = _text(error)
+    if is_disk_full(error):
+        return message if _NAMES_FULL_DISK.search(message) else f"{DISK_FULL}: {message}"
+    if not isinstance(error, expected):
+        return None
+    if isinstance(error.__cause__, RecursionError):  # Python's words for it mean nothing to a user
+        return message.replace(str(error.__cause__), TOO_DEEP)
+    return message
+
+
+def _text(error: BaseException) -> str:
+    if isinstance(error, OSError) and error.strerror and error.filename:
+        return f"{error.filename}: {error.strerror}"
+    return _ERRNO_PREFIX.sub("", str(error)) or type(error).__name__
 
 
 def is_unforeseen(error: BaseException) -> bool:
