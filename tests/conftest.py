@@ -21,7 +21,7 @@ import pytest
 from hypothesis import HealthCheck, find, settings, strategies
 
 import componentbase.grpcfork  # noqa: F401
-from deploy import UMASK
+from deploy import UMASK, advice
 from deploy.system import invoker, packages
 from tests.support import (
     blocking,
@@ -246,6 +246,13 @@ def _debug_logs() -> Iterator[None]:
     root.setLevel(logging.DEBUG)
     yield
     root.handlers[:] = [handler for handler in root.handlers if handler in handlers]
+
+
+@pytest.fixture(autouse=True)
+def _default_cluster_in_advice() -> Iterator[None]:
+    """A command selects its cluster for the whole process, which here runs the next test too."""
+    yield
+    advice.select(advice.Cluster())
 
 
 @pytest.fixture(autouse=True, scope="module")

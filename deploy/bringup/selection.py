@@ -15,7 +15,7 @@ from pathlib import Path
 
 from apimachinery.userfiles.nodes import content_of
 from apimachinery.userfiles.text import decoded
-from deploy import topology
+from deploy import advice, topology
 from deploy.bringup import applied, clusters
 from deploy.hosts import started
 from deploy.plan import folder, sizes
@@ -92,6 +92,22 @@ class Selection:
                     f"{file} previously named the cluster {name}; use `--name {name}` to select that cluster"
                 )
         return usual
+
+    def for_advice(self, root: Path, *, is_bare: bool = False) -> advice.Cluster:
+        """Return the options that select the state folder `root` in any terminal and from any directory.
+
+        Environment variables become options, because the next command may run without them, as under sudo.
+        """
+        name, file = self.name or DEFAULT_NAME, self.file
+        options = ["--name", name] if name != DEFAULT_NAME else []
+        if file and file.is_file() and file.resolve().parent not in (root, clusters.DEFAULT.parent):
+            name, options = _name_in(file) or name, ["--topology", str(file.absolute())]
+        exported = os.environ.get("HARDWAY_STATE")
+        if {statedir.state(name).resolve(), Path(exported or root).resolve()} != {root}:
+            options += ["--state", str(root)]
+        is_kind = root.name.startswith(advice.KIND_PREFIX) and root == statedir.state(root.name).resolve()
+        kubeconfig = State(name, root).kubeconfig if options else None
+        return advice.Cluster(tuple(options), kubeconfig, "bare" if is_bare else "kind" if is_kind else "up")
 
     # -- the topology -------------------------------------------------------------------------------------
 

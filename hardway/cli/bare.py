@@ -12,11 +12,13 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apimachinery.columns import table
+from deploy import advice
 from deploy.access import kubeconfig
 from deploy.access.goals import Reporter
 from deploy.bare import addons, cluster, installed, layout, loaded, up
 from deploy.bare.access import BareHost
 from deploy.bringup import down, privileges
+from deploy.bringup.selection import Selection
 from deploy.bringup.start import UpError
 from deploy.hosts import started
 from deploy.plan.state import State
@@ -93,8 +95,8 @@ def _finish(state: State) -> None:
     privileges.share(state, starts=True)
     if state.kubeconfig.exists():
         print(f"For kubectl on this machine: export KUBECONFIG={shlex.quote(str(state.exported_kubeconfig))}")
-    for advice in kubeconfig.advice(state):
-        print(advice)
+    for line in kubeconfig.advice(state):
+        print(line)
 
 
 def _up(state: State, arguments: argparse.Namespace) -> int:
@@ -242,6 +244,7 @@ def run(arguments: argparse.Namespace) -> int:
     if os.geteuid() != 0:
         privileges.ask_sudo("bare hosts need root, for the cgroups and mounts of systemd and containerd")
     state = State(name, (arguments.state or statedir.state(name)).absolute())
+    advice.select(Selection(name, arguments.state, None).for_advice(state.root, is_bare=True))
     layout.refuse_foreign(state)
     if arguments.action not in ("down", "clean"):
         started.refuse_other_version(state, "hardway bare")

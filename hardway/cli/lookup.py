@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from deploy import topology
+from deploy import advice, topology
 from deploy.bare import installed, layout
 from deploy.bringup import applied, clusters, privileges, selection
 from deploy.bringup.selection import Selection
@@ -60,6 +60,7 @@ def locate(command: Command, arguments: argparse.Namespace) -> tuple[Topology, S
     folder = chosen.folder(creates=command.creates, deletes=command.deletes)
     root = State(topology.DEFAULT_NAME, folder).root
     privileges.settle(root, command.name, reads=command.only_reads(arguments))
+    advice.select(chosen.for_advice(root, is_bare=layout.has_bare_hosts(root)))
     if given is None and command.bare is not None and layout.has_bare_hosts(root):
         name = arguments.name or applied.certified_name(root) or layout.DEFAULT_NAME
         return _bare_hosts(command, State(name, root))
