@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -72,10 +72,10 @@ class Restoration:
         return [done, *self.placement.moves, *names, *gone]
 
 
-def fitted(content: Content, topology: Topology) -> Restoration:
+def fitted(content: Content, topology: Topology, kept: Collection[str] = ()) -> Restoration:
     """Plan the restore, and pin the snapshot's volumes to their new workers.
 
-    Raises BackupError or OSError.
+    `kept` names the images that the cluster has without the backup. Raises BackupError or OSError.
     """
     _check_network(content.about, topology)
     original = topologies.load(content.topology) if content.topology else None
@@ -92,7 +92,7 @@ def fitted(content: Content, topology: Topology) -> Restoration:
     )
     etcd.change_objects(content.snapshot, placement.changed, keyring)
     registry = "" if topology.on_machines else topology.local_registry_name or ""
-    gone = [*placement.gone, *plan.losses(content.about, stored, registry)]
+    gone = [*placement.gone, *plan.losses(content.about, stored, registry, kept)]
     registries = plan.former_registries(content.about, stored, registry)
     return Restoration(content, topology, original, stored, renamed, placement, saved, gone, registries)
 

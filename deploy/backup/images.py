@@ -1,4 +1,8 @@
-"""Backs up and restores the images that were loaded into the cluster or pushed to its local registry."""
+"""Backs up and restores the images that were loaded into the cluster or pushed to its local registry.
+
+A restore treats both kinds alike. A name in the backup gets the backup's version, and all other images of the
+replaced cluster stay, including the versions that lose their tag to the backup.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +16,7 @@ from deploy.backup import programs
 from deploy.backup.archive import IMAGES, REGISTRY, BackupError, Content, Writer
 from deploy.backup.programs import Failed
 from deploy.images import stored
+from deploy.inventory.hostfiles import is_real_folder
 from deploy.inventory.unusedimages import storage
 from deploy.plan.state import State
 from deploy.topology import Topology
@@ -35,6 +40,12 @@ def pushed(topology: Topology, state: State) -> list[str]:
     root, registry = storage(state) / PARTS[0], topology.local_registry_name or "localhost"
     tags = sorted(strictpath.glob(root, "**/_manifests/tags/*"))
     return [f"{registry}/{tag.parents[2].relative_to(root)}:{tag.name}" for tag in tags]
+
+
+def inherited(topology: Topology, old: State) -> set[str]:
+    """Return the image names that a cluster with this topology has after it has replaced the one in `old`."""
+    names = {name for archive in stored.current(old.images) for name in archive.names}
+    return names.union(pushed(topology, old) if topology.local_registry else ())
 
 
 def add(archive: stored.Stored, writer: Writer) -> None:
@@ -65,6 +76,27 @@ def share(directory: Path, copy: Path) -> None:
     """Copy an image folder using hard links, which is safe because its files are never modified in place."""
     with stored.alone(directory, lambda: None):
         shutil.copytree(directory, copy, symlinks=True, copy_function=_link)
+
+
+def keep_pushed(old: State, new: State) -> None:
+    """Add everything that the restored registry lacks from the old one, which must be stopped."""
+    if is_real_folder(storage(old)):
+        storage(new).mkdir(parents=True, exist_ok=True)
+        _add_missing(storage(old), storage(new))
+
+
+def _add_missing(source: Path, target: Path) -> None:
+    """Copy the registry's files that `target` lacks. A backup may contain symlinks, so none is followed."""
+    for entry in source.iterdir():
+        copy = target / entry.name
+        if entry.name == "_uploads" or entry.is_symlink():
+            continue
+        if entry.is_dir() and (is_real_folder(copy) or not os.path.lexists(copy)):
+            copy.mkdir(exist_ok=True)
+            _add_missing(entry, copy)
+        elif entry.is_file() and not os.path.lexists(copy):
+            # The registry never changes a blob, but it rewrites the file of a tag in place.
+            (_link if entry.name == "data" else shutil.copy2)(str(entry), str(copy))
 
 
 def _link(source: str, target: str) -> None:

@@ -120,18 +120,22 @@ def images_of_pods(stored: Mapping[str, Object]) -> set[str]:
     }
 
 
-def losses(about: About, stored: Mapping[str, Object], registry: str) -> Iterator[str]:
+def losses(
+    about: About, stored: Mapping[str, Object], registry: str, kept: Collection[str] = ()
+) -> Iterator[str]:
     """Describe the data that a restore loses, other than volumes of the default StorageClass.
 
-    `registry` is the name of the new cluster's local registry, if it has one.
+    `registry` is the name of the new cluster's local registry, if it has one. `kept` are the names of the
+    images that the new cluster inherits from the cluster that it replaces.
     """
     yield from about.lacks
     if VOLUMES in about.without:
         yield from other_volumes(stored)
-    if about.loaded and IMAGES in about.without:
-        yield f"loaded images: {format_names(about.loaded)}"
-    if about.pushed and (IMAGES in about.without or not registry):
-        yield f"pushed images: {format_names(about.pushed)}"
+    loaded, pushed = ([name for name in names if name not in kept] for names in (about.loaded, about.pushed))
+    if loaded and IMAGES in about.without:
+        yield f"loaded images: {format_names(loaded)}"
+    if pushed and (IMAGES in about.without or not registry):
+        yield f"pushed images: {format_names(pushed)}"
 
 
 def other_volumes(stored: Mapping[str, Object]) -> Iterator[str]:

@@ -73,7 +73,8 @@ def into_local_cluster(
     """
     with unpacked(file, state) as content:
         exists = folder.has_cluster(state.root)
-        made = fitting.fitted(content, choose(content) if choose else topology)
+        chosen = choose(content) if choose else topology
+        made = fitting.fitted(content, chosen, images.inherited(chosen, state))
         if exists and stop_old is None:
             raise ClusterExists(_exists_already(file, topology, state))
         new = State(state.name, content.folder / "new")
@@ -83,6 +84,7 @@ def into_local_cluster(
         made.gone.extend(images.bring_back(content, made.topology, new.images, made.renamed))
         with stop_old() if exists and stop_old else contextlib.nullcontext():
             state.refuse_running()
+            images.keep_pushed(state, new)  # only now can no further push arrive
             old = replacement.commit(state, new.root)
         kept = (
             [f"To return to the old cluster, see docs/backup.md. All its data and files are in {old}."]
