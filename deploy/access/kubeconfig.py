@@ -8,17 +8,20 @@ defines an entry or a current context wins, and an entry is updated in the file 
 from __future__ import annotations
 
 import contextlib
+import io
 import itertools
 import os
 import re
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
+from apimachinery import atomicfile, yamldoc
 from deploy.plan.state import State
-from deploy.system import invoker
+from deploy.system import invoker, statedir
 from pki import exported, kubeconfig
 from pki.exported import Document, entries
 from pki.kubeconfig import Kubeconfig
+from pki.layout import COMMANDS_KUBECONFIG, EXPORTED_KUBECONFIG
 
 RESCUED = "yours.kubeconfig"  # in the state folder: the entries that `clean` saves from the exported file
 LOCAL_SERVER = re.compile(r"https://(localhost|127(\.\d+){3}|0\.0\.0\.0|\[::1?\]):")
@@ -28,9 +31,9 @@ def _named_files() -> list[Path]:
     return [Path(each) for each in os.environ.get("KUBECONFIG", "").split(os.pathsep) if each]
 
 
-def _files(state: State) -> list[Path]:
+def _files() -> list[Path]:
     """Return the user's kubeconfig files, except those that a cluster exports and later deletes."""
-    files = [each for each in _named_files() if not _is_exported(each, state)]
+    files = [each for each in _named_files() if not exporter(each)]
     return files or [invoker.home() / ".kube/config"]
 
 
@@ -42,10 +45,51 @@ def _file_for(files: list[Path], kind: str, name: str) -> Path:
     return next(filter(Path.exists, files), files[-1])
 
 
-def _is_exported(file: Path, state: State) -> bool:
+def exporter(file: Path) -> Path | None:
+    """Return the state folder of the cluster that exports this kubeconfig, or None if it is the user's own.
+
+    A shell's $KUBECONFIG can still name the file of a cluster that has been removed.
+    """
     target = Path(os.path.realpath(file))
-    has_its_name = target.name == state.exported_kubeconfig.name
-    return has_its_name and os.path.lexists(target.with_name(state.kubeconfig.name))
+    if target.name != EXPORTED_KUBECONFIG:
+        return None
+    root, has_keys = target.parent.parent, os.path.lexists(target.with_name(COMMANDS_KUBECONFIG))
+    return root if has_keys or os.path.realpath(statedir.state(root.name)) == str(root) else None
+
+
+def rewrite(file: Path, document: Document) -> None:
+    """Write a user's kubeconfig in place, as kubectl does. A new file is private. Raises OSError.
+
+    The file keeps its mode, its links and its bind mounts. After an error it has its old content, and after a
+    crash that content is in a copy beside it.
+    """
+    if not file.is_file():
+        exported.write(file, document)
+        return
+    old, new = file.read_bytes(), yamldoc.write(document)
+    if new == old:
+        return
+    copy = exported.unused_path(Path(f"{file}.before-hardway"))
+    with file.open("r+b", buffering=0) as opened:
+        atomicfile.write(copy, old, atomicfile.PRIVATE)
+        try:
+            # Blank lines reserve the space first, and leave a valid file for readers at each step.
+            _overwrite(opened, old.ljust(len(new), b"\n"))
+            _overwrite(opened, new.ljust(len(old), b"\n"))
+            opened.truncate(len(new))
+        except BaseException:
+            opened.truncate(len(old))
+            _overwrite(opened, old)
+            copy.unlink()
+            raise
+        copy.unlink()
+
+
+def _overwrite(opened: io.FileIO, content: bytes) -> None:
+    done = 0
+    while done < len(content):
+        done += os.pwrite(opened.fileno(), content[done:], done)
+    os.fsync(opened.fileno())
 
 
 def _has_current_context(file: Path) -> bool:
@@ -70,13 +114,16 @@ def standalone(state: State, name: str = "", server: str = "") -> Document:
     return document
 
 
-def _refuse_remote_cluster(file: Path, document: Document, name: str, server: str) -> None:
+def _refuse_remote_cluster(file: Path, document: Document, name: str, ours: Document) -> None:
     """Raise ValueError if a merge would replace the credentials of a cluster on another computer."""
     clusters, contexts = entries(document, "cluster"), entries(document, "context")
     users = [each for key, each in contexts.items() if key == name or each.get("user") == name]
     for used in {name, *(str(each.get("cluster")) for each in users)} & clusters.keys():
-        found = str(clusters[used].get("server") or server)
-        if found != server and not LOCAL_SERVER.match(found):
+        found = str(clusters[used].get("server") or ours["server"])
+        is_ours = (
+            found == ours["server"] or clusters[used].get(exported.AUTHORITY) == ours[exported.AUTHORITY]
+        )
+        if not is_ours and not LOCAL_SERVER.match(found):
             raise ValueError(f"--context: {file} already uses the name {name} for the cluster at {found}")
 
 
@@ -105,7 +152,7 @@ def merge(
     `chosen` and `server` replace the usual name and address. An existing current context is kept unless `use`
     is true. The namespace of the cluster's context is kept too. Raises ValueError or OSError.
     """
-    files, ours = _files(state), standalone(state, chosen, server)
+    files, ours = _files(), standalone(state, chosen, server)
     name = str(ours["current-context"])
     contents = {kind: entries(ours, kind)[name] for kind in exported.KINDS}
     with invoker.acting(), contextlib.ExitStack() as locks:
@@ -117,7 +164,7 @@ def merge(
             locks.enter_context(exported.locked(file))
             documents[file] = exported.read(file)
             if chosen:
-                _refuse_remote_cluster(file, documents[file], name, contents["cluster"]["server"])
+                _refuse_remote_cluster(file, documents[file], name, contents["cluster"])
                 documents[file], copy = _with_copy(documents[file], name, contents["cluster"])
                 if copy:
                     say(f"{name} was another cluster in {file}, which now has the context {copy}")
@@ -129,7 +176,9 @@ def merge(
             documents[current_file]["current-context"] = name
 
         for file, document in documents.items():
-            exported.write(file, document)
+            if file.is_file():
+                file.chmod(atomicfile.PRIVATE)
+            rewrite(file, document)
     return context_file, name
 
 
@@ -146,7 +195,7 @@ def advice(state: State) -> Iterator[str]:
 
 def _outdated_context(state: State, admin: Kubeconfig) -> str:
     name = exported.prefixed(state.name)
-    file = _file_for(_files(state), "user", name)
+    file = _file_for(_files(), "user", name)
     found = exported.read(file)
     _, user = exported.cluster_and_user(admin)
     is_ours = entries(found, "cluster").get(name, {}).get("server") == admin.server
@@ -176,7 +225,7 @@ def forget(state: State, inside: str = "") -> None:
     """
     if not state.kubeconfig.exists():
         return
-    admin, files = kubeconfig.load(state.kubeconfig), _files(state)
+    admin, files = kubeconfig.load(state.kubeconfig), _files()
     with invoker.acting():
         documents = {file: exported.read(file) for file in files if file.is_file()}
         # A restored copy has the same key, so only the address shows whose a chosen name is.
@@ -186,7 +235,7 @@ def forget(state: State, inside: str = "") -> None:
             for name, cluster in entries(document, "cluster").items()
             if cluster.get("server") in (admin.server, inside)
         }
-        for name in sorted({exported.prefixed(state.name), *at_our_address}):
+        for name in sorted({exported.prefixed(state.name), state.name, *at_our_address}):
             _forget_name(documents, name, admin)
 
 
@@ -196,12 +245,13 @@ def _forget_name(documents: Mapping[Path, Document], name: str, admin: Kubeconfi
     for file, document in documents.items():
         # A file with a user of this name may describe another cluster of the same name.
         is_ours = exported.has_key_of(users[file] or effective_user, admin)
-        if is_ours and _without_context(document, name) != document:
+        if is_ours and without_context(document, name) != document:
             with exported.locked(file):
-                exported.write(file, _without_context(exported.read(file), name))
+                rewrite(file, without_context(exported.read(file), name))
 
 
-def _without_context(document: Document, name: str) -> Document:
+def without_context(document: Document, name: str) -> Document:
+    """Return the document without the cluster, the user and the context of this name."""
     for kind in exported.KINDS:
         document = exported.without_entries(document, kind, [name])
     return document
@@ -244,7 +294,7 @@ def leave_linked_file(state: State) -> str:
             found = exported.read(target)
             rest = exported.without_cluster(found, state.name, kubeconfig.load(state.kubeconfig))
             if rest != found:
-                exported.write(target, rest)
+                rewrite(target, rest)
     except (ValueError, OSError) as error:
         reason = getattr(error, "strerror", None) or error
         return f"{target} may still contain the cluster's entries: {reason}"

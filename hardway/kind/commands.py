@@ -11,11 +11,14 @@ import contextlib
 import json
 import os
 import socket
+import stat
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 from typing import Any
+
+import yaml
 
 from apimachinery.userfiles import nodes
 from componentbase import version
@@ -24,7 +27,7 @@ from deploy.bringup import applied, clusters
 from deploy.plan import folder
 from deploy.plan.state import State
 from deploy.system import invoker, statedir
-from hardway.kind import config, machine
+from hardway.kind import config, kubeconfig, machine
 from hardway.kind.config import DEFAULT_NAME, PREFIX
 
 KIND_VERSION = "0.33.0"  # the version of kind whose command line this is
@@ -41,8 +44,8 @@ def _say(arguments: argparse.Namespace, text: str) -> None:
 
 def _hardway(
     arguments: argparse.Namespace, name: str, *words: str, shows: bool = True, **options: Any
-) -> None:
-    """Run a `hardway` command on a cluster. With `shows`, its output is progress. Raises Failed."""
+) -> bytes:
+    """Run a `hardway` command on a cluster, and return its output unless it `shows` it. Raises Failed."""
     environment = {
         key: value for key, value in os.environ.items() if key not in ("HARDWAY_TOPOLOGY", "HARDWAY_STATE")
     }
@@ -54,6 +57,7 @@ def _hardway(
     if done.returncode:
         sys.stderr.write((done.stdout or b"").decode(errors="replace"))  # it may have the cause
         raise Failed(f"`hardway --name {PREFIX}{name} {words[0]}` has failed")
+    return done.stdout or b""
 
 
 def _names() -> list[str]:
@@ -117,6 +121,7 @@ def create_cluster(arguments: argparse.Namespace) -> None:
     found = topology.parse(translation.topology)
     if problems := list(machine.problems(translation, found)):
         raise Failed("\n       ".join(problems))
+    file = kubeconfig.target(arguments.kubeconfig, root)
     _say(arguments, f"Creating cluster {json.dumps(name)} ...")
     for warning in translation.warnings:
         _say(arguments, f"warning: {warning}")
@@ -131,8 +136,8 @@ def create_cluster(arguments: argparse.Namespace) -> None:
         _hardway(arguments, name, "up", "--no-hints", *release)
         if problems := list(machine.lost_ports(translation, State(found.name, root))):
             raise Failed("\n       ".join(problems))
-        _merge(arguments, name)
-    except Failed, KeyboardInterrupt:
+        _add_context(arguments, name, file)
+    except ValueError, OSError, KeyboardInterrupt:
         if not arguments.retain:
             _hardway(arguments, name, "clean", shows=False)
             _say(arguments, "The cluster was deleted. To keep it for inspection, add --retain.")
@@ -142,17 +147,25 @@ def create_cluster(arguments: argparse.Namespace) -> None:
     _say(arguments, f"\nNodes are not containers. In place of `docker exec`, run:\n\n    {command}")
 
 
-def _merge(arguments: argparse.Namespace, name: str, *more: str) -> None:
-    _hardway(
-        arguments, name, "kubeconfig", "--merge", "--use", f"--context={PREFIX}{name}", *more, shows=False
+def _kubeconfig(arguments: argparse.Namespace, name: str) -> bytes:
+    address = ["--internal"] if getattr(arguments, "internal", False) else []
+    return _hardway(
+        arguments, name, "kubeconfig", "--print", f"--context={PREFIX}{name}", *address, shows=False
     )
+
+
+def _add_context(arguments: argparse.Namespace, name: str, file: Path) -> None:
+    kubeconfig.add(file, yaml.safe_load(_kubeconfig(arguments, name)))
     _say(arguments, f"Set kubectl context to {json.dumps(PREFIX + name)}")
+    if file.stat().st_mode & stat.S_IROTH:
+        _say(arguments, f"warning: the mode of {file} lets all users read the cluster's key")
 
 
 def _delete(arguments: argparse.Namespace, name: str) -> None:
     _say(arguments, f"Deleting cluster {json.dumps(name)} ...")
     if name in _names():
         _hardway(arguments, name, "clean")
+    kubeconfig.remove(arguments.kubeconfig, PREFIX + name)
 
 
 def delete_cluster(arguments: argparse.Namespace) -> None:
@@ -166,7 +179,7 @@ def delete_clusters(arguments: argparse.Namespace) -> None:
     for name in _names() if arguments.all else arguments.names:
         try:
             _delete(arguments, name)
-        except Failed as error:
+        except (ValueError, OSError) as error:
             failures.append(str(error))
     if failures:
         raise Failed("; ".join(failures))
@@ -193,25 +206,13 @@ def get_nodes(arguments: argparse.Namespace) -> None:
         _print_all(arguments, _nodes(name), f"No kind nodes found for cluster {json.dumps(name)}.")
 
 
-def _address(arguments: argparse.Namespace) -> list[str]:
-    return ["--internal"] if arguments.internal else []
-
-
 def get_kubeconfig(arguments: argparse.Namespace) -> None:
-    name = _existing(arguments)
-    _hardway(
-        arguments,
-        name,
-        "kubeconfig",
-        "--print",
-        f"--context={PREFIX}{name}",
-        *_address(arguments),
-        stdout=None,
-    )
+    sys.stdout.write(_kubeconfig(arguments, _existing(arguments)).decode())
 
 
 def export_kubeconfig(arguments: argparse.Namespace) -> None:
-    _merge(arguments, _existing(arguments), *_address(arguments))
+    name = _existing(arguments)
+    _add_context(arguments, name, kubeconfig.target(arguments.kubeconfig, statedir.state(PREFIX + name)))
 
 
 def export_logs(arguments: argparse.Namespace) -> None:

@@ -188,3 +188,27 @@ def test_a_chosen_name_never_replaces_a_cluster_on_another_computer(state: State
     with pytest.raises(ValueError, match="already uses the name work"):
         kubeconfig.merge(state, "work", use=True)
     assert files[0].read_bytes() == before
+
+
+def test_a_chosen_context_can_switch_between_the_clusters_addresses(state: State, files: list[Path]) -> None:
+    for server in ("https://inside", "https://lab"):
+        kubeconfig.merge(state, "chosen", server=server)
+        assert exported.entries(exported.read(files[2]), "cluster")["chosen"]["server"] == server
+
+
+def test_a_context_with_the_clusters_name_goes_whatever_its_address_is(
+    state: State, files: list[Path]
+) -> None:
+    kubeconfig.merge(state, state.name, server="https://edited")
+    kubeconfig.forget(state)
+    assert contexts(files[2]) == []
+
+
+def test_the_users_file_is_changed_in_place_and_becomes_private(state: State, files: list[Path]) -> None:
+    exported.write(files[0], WORK)
+    files[0].chmod(0o644)
+    (second := files[0].with_name("second")).hardlink_to(files[0])
+    kubeconfig.merge(state)
+    assert contexts(second) == ["work", NAME] and second.stat().st_mode & 0o777 == 0o600
+    kubeconfig.forget(state)
+    assert contexts(second) == ["work"]

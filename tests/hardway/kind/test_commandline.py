@@ -16,12 +16,14 @@ from deploy.gateway.services import HOST_PORT
 from deploy.plan import sizes
 from deploy.system import statedir
 from hardway.kind import commands, main
+from tests.hardway.kind.recorded import recording
 
 
 @pytest.fixture(autouse=True)
 def states(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(statedir, "_folders", lambda code: [tmp_path])
     monkeypatch.delenv("KIND_CLUSTER_NAME", raising=False)
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
     return tmp_path
 
 
@@ -97,7 +99,7 @@ def create(states: Path, text: str, *more: str) -> int:
 def ran(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, ...]]:
     """The `hardway` commands, which are recorded and not run."""
     found: list[tuple[str, ...]] = []
-    monkeypatch.setattr(commands, "_hardway", lambda arguments, name, *words, **_: found.append(words))
+    monkeypatch.setattr(commands, "_hardway", recording(found))
     return found
 
 
