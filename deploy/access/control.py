@@ -77,10 +77,18 @@ class Control:
             raise TimeoutError from None
 
     def pid(self) -> int:
-        """Return the PID of the host's init process in the caller's PID namespace. Raises HostDown."""
+        """Return the PID of the host's init process in the caller's PID namespace.
+
+        Raises HostDown, or Refused if the process is not visible there, as from a container.
+        """
         with self._connect() as connection:
             credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
-        return int(struct.unpack("3i", credentials)[0])
+        if not (pid := int(struct.unpack("3i", credentials)[0])):
+            raise Refused(
+                f"host {self.host} runs in a PID namespace that this command cannot see; "
+                "run the command where the cluster was started"
+            )
+        return pid
 
     def refresh(self) -> None:
         """Ask the host to refresh its view of the machine's files.

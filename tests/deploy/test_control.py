@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import socket
+import subprocess
+import sys
 import threading
 from pathlib import Path
 
@@ -54,3 +56,17 @@ def test_a_client_that_was_dropped_connects_again(drops: int, monkeypatch: pytes
         else:
             with pytest.raises(HostDown, match="is not accepting commands"):
                 Control("host", Path()).call("status")
+
+
+@pytest.mark.needs("root")
+def test_a_host_outside_the_callers_pid_namespace_has_no_pid(short_path: Path) -> None:
+    """The kernel reports 0 for such a peer, and kill(0) would signal the caller's own process group."""
+    path = short_path / "host.sock"
+    program = f"from deploy.access.control import *; print(Control('worker-0', Path({str(path)!r})).pid())"
+    with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as listener:
+        listener.bind(str(path))
+        listener.listen()
+        command = ["unshare", "--pid", "--fork", sys.executable, "-c", program]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    assert done.stdout == ""
+    assert "Refused: host worker-0 runs in a PID namespace that this command cannot see" in done.stderr
