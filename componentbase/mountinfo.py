@@ -29,6 +29,7 @@ class Mount:
     place: Path
     kind: str
     writable: bool
+    source: str = ""  # the first argument of mount(2)
 
 
 def read(table: Path = MOUNTS) -> list[Mount]:
@@ -47,6 +48,7 @@ def parse(table: bytes) -> list[Mount]:
             place=Path(_unescape(words[_PLACE])),
             kind=os.fsdecode(words[words.index(b"-", 6) + 1]),  # a dash ends the optional fields
             writable=words[5].startswith(b"rw"),
+            source=_unescape(words[words.index(b"-", 6) + 2]),
         )
         for words in _split_into_words(table)
     ]

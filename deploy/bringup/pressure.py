@@ -45,14 +45,19 @@ def _number(file: Path, pattern: str) -> float | None:
     return float(match[1]) if match else None
 
 
+def available_memory(proc: Path = PROC) -> float | None:
+    """Return the bytes of memory that programs can still use, or None if the kernel does not report them."""
+    kibibytes = _number(proc / "meminfo", r"MemAvailable: *")
+    return None if kibibytes is None else kibibytes * 1024
+
+
 def machine_warnings(proc: Path = PROC) -> Iterator[Finding]:
     """Yield warnings about machine-wide CPU, memory and disk pressure."""
     for resource, (line, limit, text, fix) in STALLS.items():
         if (percent := _number(proc / "pressure" / resource, f"{line} avg10=") or 0) >= limit:
             yield _warning(f"{text} for {percent:.0f} % of the last 10 s", fix)
-    kibibytes = _number(proc / "meminfo", r"MemAvailable: *")
-    if kibibytes is not None and kibibytes * 1024 < LOW_MEMORY:
-        yield _warning(f"only {kibibytes / 1024:.0f} MiB of memory are available", "stop other programs")
+    if (available := available_memory(proc)) is not None and available < LOW_MEMORY:
+        yield _warning(f"only {available / 2**20:.0f} MiB of memory are available", "stop other programs")
 
 
 def cgroup_warnings(

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import linux
+from hardway.chaos.faults.linux.disk import SOURCE
 from pki.ca import Authority, ensure_authority, ensure_leaf
 from pki.clock import utc_now
 from pki.profile import Profile, Usage
@@ -108,7 +109,7 @@ def hosts(count: int) -> Iterator[list[Host]]:
 def disk(directory: Path) -> Iterator[None]:
     """Mount a disk of limited size at `directory`."""
     directory.mkdir(parents=True, exist_ok=True)
-    linux.mount("tmpfs", directory, "tmpfs", data=f"size={DISK_MEGABYTES}m,mode=700")
+    linux.mount(SOURCE, directory, "tmpfs", data=f"size={DISK_MEGABYTES}m,mode=700")
     try:
         yield
     finally:

@@ -230,7 +230,8 @@ async def failing_disk(targets: Targets) -> None:
 async def full_disk(targets: Targets) -> None:
     """Fill the disk completely."""
     member = await targets.victim()
-    await _bad_disk(targets, member, disk.full(member.disk, leave=targets.chance.choice((0, 0, 100_000))))
+    leave = targets.chance.choice((0, 0, 100_000))
+    await _bad_disk(targets, member, disk.full(member.disk.resolve(), pid=os.getpid(), leave=leave))
 
 
 async def _bad_disk(targets: Targets, member: Member, fault: Fault) -> None:

@@ -46,10 +46,9 @@ def _stopped(cluster: Cluster, host: str) -> Iterator[None]:
 
 
 def is_small(cluster: Cluster, host: str) -> bool:
-    """Return True if the etcd data directory is on a separate disk, as after the `small-disk` fault."""
+    """Return True if the etcd data directory is on the disk of a `small-disk` fault."""
     try:
-        where = data(cluster, host)
-        return where.stat().st_dev != where.parent.stat().st_dev
+        return disk.is_small(DATA, pid=cluster.pid(host))
     except OSError, HostDown:
         return False
 
@@ -109,7 +108,7 @@ def full(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, obj
     def is_repaired() -> bool:
         return not (data(cluster, host) / disk.FILLER).exists()
 
-    return Fault(lambda: disk.full(data(cluster, host), leave=leave).apply(), undo, is_repaired)
+    return Fault(lambda: disk.full(DATA, pid=cluster.pid(host), leave=leave).apply(), undo, is_repaired)
 
 
 def watched(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:

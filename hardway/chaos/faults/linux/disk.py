@@ -1,33 +1,53 @@
 """Faults that fill a disk or damage a file.
 
-`full` refuses to fill the machine's own filesystem. `small_disk` creates a small in-memory filesystem
-(tmpfs), which is visible only in the mount namespace of one process. Other processes reach it under
-`/proc/<pid>/root`.
+`small_disk` creates a small in-memory filesystem (tmpfs), which is visible only in the mount namespace of one
+process. Other processes reach it under `/proc/<pid>/root`. `full` fills only such a disk, because any other
+filesystem may belong to the user.
 """
 
 from __future__ import annotations
 
 import errno
 import os
+import shutil
 from pathlib import Path
 
+from componentbase import mountinfo
+from deploy.bringup import pressure
 from hardway.chaos.faults.fault import Fault, FaultError, run_program
 
 FILLER = ".filler"
+SOURCE = "hardway-small-disk"  # identifies a small disk in the mount table
 SMALLEST = 4096
 TIMEOUT = 60.0
 
 
-def full(directory: str | Path, *, leave: int = 0) -> Fault:
-    """Build a fault that fills the filesystem of `directory`, except for `leave` bytes.
+def is_small(directory: str | Path, *, pid: int) -> bool:
+    """Return True if a small disk is mounted at `directory` in the mount namespace of `pid`.
 
-    Undoing it removes the filler file. Applying it raises FaultError on the machine's own filesystem.
+    Raises OSError if the process has exited.
     """
-    filler = Path(directory) / FILLER
+    table = mountinfo.read(Path(f"/proc/{pid}/mountinfo"))
+    return [mount.source for mount in table if mount.place == Path(directory)][-1:] == [SOURCE]
+
+
+def full(directory: str | Path, *, pid: int, leave: int = 0) -> Fault:
+    """Build a fault that fills the small disk at `directory` of process `pid`, except for `leave` bytes.
+
+    Undoing it removes the filler file. Applying it raises FaultError if `directory` is not a small disk, or
+    if the machine would run short of memory.
+    """
+    filler = Path(f"/proc/{pid}/root{directory}") / FILLER
 
     def apply() -> None:
-        if Path(directory).stat().st_dev in (Path("/").stat().st_dev, Path("/tmp").stat().st_dev):
-            raise FaultError(f"{directory} is on the machine's own disk; put it on a small_disk to fill it")
+        if not is_small(directory, pid=pid):
+            raise FaultError(f"{directory} is not on a small-disk, and no other disk is ever filled")
+        needed, available = shutil.disk_usage(filler.parent).free, pressure.available_memory()
+        if available is not None and available - needed < pressure.LOW_MEMORY:
+            raise FaultError(
+                f"filling {directory} takes {needed >> 20} MiB of memory, "
+                f"and only {available / 2**20:.0f} MiB are available"
+            )
         with filler.open("wb") as file:
             _fill(file.fileno())
             if leave:
@@ -49,10 +69,11 @@ def _fill(descriptor: int) -> None:
             step //= 2
 
 
-# Every step is idempotent, so no data is lost if the script is interrupted and run again.
-_MOVE_BACK = """
+# Every step is idempotent, so no data is lost if the script is interrupted and run again. Its standard
+# input is the mount table. A share can be mounted below the small disk, and must stay mounted.
+_MOVE_BACK = f"""
 if [ -d "$1.small" ]; then umount "$1.small" || true; rmdir "$1.small"; fi
-if [ "$(stat -c %d "$1")" != "$(stat -c %d "$1/..")" ]; then
+if grep -F " $1 " | grep -qF " - tmpfs {SOURCE} "; then
     mkdir -p "$1.back"
     mountpoint -q "$1.back" || mount --bind "$1" "$1.back"
     umount "$1"
@@ -82,13 +103,15 @@ def small_disk(directory: str, megabytes: int, *, pid: int) -> Fault:
         # Take a lock, because a script started by a killed command may still be running.
         in_turn = ["flock", str(Path(directory).parent)]
         enter = ["nsenter", f"--mount=/proc/{pid}/ns/mnt", "--"]
-        command = [*enter, *in_turn, "sh", "-ec", script, "sh", directory]
+        # The table is opened first, because the other namespace may have its own /proc.
+        with_table = ["sh", "-c", f'exec "$@" < /proc/{pid}/mountinfo', "sh"]
+        command = [*with_table, *enter, *in_turn, "sh", "-ec", script, "sh", directory]
         run_program(command, TIMEOUT, f"small disk at {directory}")
 
     def apply() -> None:
         inside(
             'mkdir "$1.small"\n'
-            f'mount -t tmpfs -o size={megabytes}m,mode=700 tmpfs "$1.small"\n'
+            f'mount -t tmpfs -o size={megabytes}m,mode=700 {SOURCE} "$1.small"\n'
             'cp -a "$1/." "$1.small/"\n'
             # Bind instead of moving, because a mount under a shared mount cannot be moved.
             'mount --bind "$1.small" "$1"\n'

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from deploy.bringup import pressure
 from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.faults.linux import disk, fsync, process
 from tests.hardway.chaos.faults.linux.conftest import Host
@@ -119,7 +120,7 @@ def test_a_full_disk_refuses_until_it_is_not(
     inside = Path(f"/proc/{host.pid}/root{data}")
     with disk.small_disk(str(data), 4, pid=host.pid):
         assert (inside / "old").read_text() == "kept"
-        with disk.full(inside), pytest.raises(OSError, match="No space left"):
+        with disk.full(data, pid=host.pid), pytest.raises(OSError, match="No space left"):
             (inside / "new").write_bytes(bytes(8192))
         (inside / "new").write_bytes(bytes(8192))
         assert not (data / "new").exists()
@@ -127,9 +128,35 @@ def test_a_full_disk_refuses_until_it_is_not(
     assert sorted(path.name for path in tmp_path.iterdir()) == ["data"]
 
 
-def test_the_machines_own_disk_is_never_filled(tmp_path: Path) -> None:
-    with pytest.raises(FaultError, match="machine's own disk"):
-        disk.full(tmp_path).apply()
+def test_a_disk_of_the_user_is_neither_filled_nor_unmounted(hosts: tuple[Host, Host], tmp_path: Path) -> None:
+    """A share can put etcd's data on any filesystem of the machine."""
+    host, _ = hosts
+    (data := tmp_path / "data").mkdir()
+    assert host.run("mount", "-t", "tmpfs", "-o", "size=1m", "users-disk", str(data)).returncode == 0
+    inside = Path(f"/proc/{host.pid}/root{data}")
+    with pytest.raises(FaultError, match="is not on a small-disk"):
+        disk.full(data, pid=host.pid).apply()
+    with disk.small_disk(str(data), 4, pid=host.pid):
+        assert disk.is_small(data, pid=host.pid)
+        (inside / "new").write_text("kept")
+    again = disk.small_disk(str(data), 4, pid=host.pid)
+    again.adopt()
+    again.undo()
+    assert not disk.is_small(data, pid=host.pid)
+    assert [path.name for path in inside.iterdir()] == ["new"]
+    assert not list(data.iterdir())
+
+
+def test_a_small_disk_is_not_filled_with_the_last_memory(
+    hosts: tuple[Host, Host], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    host, _ = hosts
+    (data := tmp_path / "data").mkdir()
+    monkeypatch.setattr(pressure, "available_memory", lambda: pressure.LOW_MEMORY + 2**20)
+    with disk.small_disk(str(data), 4, pid=host.pid):
+        with pytest.raises(FaultError, match="takes 4 MiB of memory"):
+            disk.full(data, pid=host.pid).apply()
+        assert not list(Path(f"/proc/{host.pid}/root{data}").iterdir())
 
 
 def test_damage(tmp_path: Path) -> None:
