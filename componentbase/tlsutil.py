@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import os
 import re
 import ssl
 import time
@@ -24,6 +25,7 @@ from componentbase.tlserrors import ServerConnection
 log = logging.getLogger(__name__)
 
 PemSource = str | Path | bytes
+SYSTEM_CAS = "/etc/ssl/certs"
 RELOAD_SECONDS = 2.0  # between two looks at the files of a `ReloadingContext`
 
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[\w\s+/=]*-----END CERTIFICATE-----")
@@ -120,10 +122,15 @@ class _NamingContext(ssl.SSLContext):
 
 
 def trust_system_cas(context: ssl.SSLContext) -> None:
-    """Add the CAs that this machine trusts."""
+    """Add the CAs that this machine trusts. As in Go, these include every file in SYSTEM_CAS."""
     context.load_default_certs()
     if bundle := installed.ca_bundle():  # the OpenSSL of conda's Python does not look there
         context.load_verify_locations(bundle)
+    with contextlib.suppress(OSError), os.scandir(os.environ.get("SSL_CERT_DIR") or SYSTEM_CAS) as entries:
+        for entry in entries:  # OpenSSL finds only the files that have a link named after their hash
+            if entry.is_file(follow_symlinks=False) and Path(entry.path) != bundle:
+                with contextlib.suppress(OSError):
+                    context.load_verify_locations(entry.path)
 
 
 def client_context(

@@ -1,12 +1,21 @@
-"""A client without a CA of its own trusts the system's, which conda's Python does not find by itself."""
+"""The CAs that a client trusts if it is given none."""
 
-from __future__ import annotations
+import ssl
+from pathlib import Path
 
-from componentbase import installed, tlsutil
+import pytest
+
+from componentbase import tlsutil
+from deploy.topology import parse
+from pki import layout
 
 
-def test_a_client_trusts_a_ca_that_only_the_system_has(certificates, monkeypatch) -> None:
-    monkeypatch.delenv("SSL_CERT_FILE", raising=False)
-    monkeypatch.setattr(installed, "CA_BUNDLES", (str(certificates.ca),))
-    subjects = [each["subject"] for each in tlsutil.client_context(None).get_ca_certs()]
-    assert ((("commonName", "test-ca"),),) in subjects
+def test_a_file_in_the_folder_needs_no_link(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    ca = layout.generate(tmp_path / "pki", parse({}).cluster_names()).path("ca.pem")
+    (folder := tmp_path / "certs").mkdir()
+    ca.copy(folder / "company.crt")
+    (folder / "README").write_text("no certificate")
+    monkeypatch.setenv("SSL_CERT_DIR", str(folder))
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    tlsutil.trust_system_cas(context)
+    assert ssl.PEM_cert_to_DER_cert(ca.read_text()) in context.get_ca_certs(binary_form=True)
