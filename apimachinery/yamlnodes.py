@@ -27,6 +27,7 @@ class Node:
     line: int = 0
     text: str = ""  # a scalar as it is written
     in_braces: bool = False
+    is_literal: bool = False  # a scalar after `|`, whose lines are the next lines of the file
 
     @classmethod
     def of(cls, value: Any) -> Node:

@@ -140,7 +140,7 @@ class _Reader:
             if self._undecoded and REPLACEMENT in event.value:
                 raise self._invalid("the text is not UTF-8; save the file in that encoding", line)
             try:
-                node = Node(scalar(event), line, event.value)
+                node = Node(scalar(event), line, event.value, False, event.style == "|")
             except (ValueError, OverflowError) as error:
                 raise self._invalid(str(error), line) from None
         elif kind is yaml.AliasEvent:
@@ -248,7 +248,7 @@ class _Reader:
             value = {name: self._copy(member, depth + 1) for name, member in value.items()}
         elif isinstance(value, list):
             value = [self._copy(item, depth + 1) for item in value]
-        return Node(value, node.line, node.text, node.in_braces)
+        return Node(value, node.line, node.text, node.in_braces, node.is_literal)
 
 
 def _share(nodes: int) -> float:

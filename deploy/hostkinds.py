@@ -83,7 +83,8 @@ def service_url(topology: Topology, state: State, admin: Path, service: str) -> 
         with contextlib.closing(Api.from_kubeconfig(admin)) as api:
             return nodeports.find(api, service)
     admin.stat()  # without a cluster, the Service can never become reachable
-    return str(urls.find(state, service, lambda: urls.why_not_open(admin, service))["url"])
+    has_ports = topology.publishes_node_ports
+    return str(urls.find(state, service, lambda: urls.why_not_open(admin, service, has_ports))["url"])
 
 
 class ImageReceivers(NamedTuple):

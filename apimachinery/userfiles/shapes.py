@@ -160,6 +160,20 @@ class ListOf:
         return (self.item.read(node, where),)
 
 
+@dataclass(frozen=True)
+class EvenIfEmpty:
+    """A list for which an empty value differs from a missing one, which is None."""
+
+    shape: ListOf
+
+    @property
+    def title(self) -> str:
+        return self.shape.title
+
+    def read(self, node: Node, where: str) -> tuple[Any, ...] | None:
+        return None if node.value is None else self.shape.read(node, where)
+
+
 def members(node: Node, where: str) -> Mapping[str, Node]:
     """The members of a mapping. Raises Invalid for any other node."""
     if not isinstance(node.value, dict):

@@ -69,7 +69,7 @@ class LabCloud:
 
     async def is_shut_down(self, instance: Instance) -> bool:
         """A host whose last process has exited has no cable in the router any more."""
-        return instance.provider_id.rpartition("/")[2] not in await self._router.links()
+        return dict(instance.addresses)["Hostname"] not in await self._router.links()
 
     def _instances(self) -> dict[str, Instance]:
         try:

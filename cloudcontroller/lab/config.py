@@ -6,6 +6,7 @@ balancers: {pool: 10.240.1.0/27}                     # without it there are no l
 instances:
   - {name: worker-0, address: 10.240.0.20, type: host, zone: "", region: ""}
   - {name: worker-1, address: "10.240.0.21,fd00:10:240::21"}   # dual stack
+  - {name: worker-2, address: 10.240.0.22, providerID: other://a}   # instead of lab://lab/worker-2
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ SCHEMA = {
     "cluster": object,  # a name, which may be a number
     "router": {"netns": str},
     "balancers": {"pool": str},
-    "instances": [dict.fromkeys(("name", "address", "type", "zone", "region"), object)],
+    "instances": [dict.fromkeys(("name", "address", "providerID", "type", "zone", "region"), object)],
 }
 
 
@@ -80,7 +81,7 @@ def _instance(where: str, cluster: str, entry: Mapping[str, Any]) -> tuple[str, 
     if not name or not address:
         raise BadCloudConfig(f"{where}: name and address are required")
     return str(name), Instance(
-        provider_id=f"lab://{cluster}/{name}",
+        provider_id=str(entry.get("providerID") or f"lab://{cluster}/{name}"),
         addresses=(
             *(("InternalIP", each.strip()) for each in str(address).split(",")),
             ("Hostname", str(name)),

@@ -9,9 +9,11 @@ import contextlib
 import json
 from collections.abc import Collection, Mapping
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from deploy.gateway import plan
 from deploy.hosts.files import write_files
+from deploy.hosts.layers import is_below
 from deploy.images.substitutes import OTHER_REGISTRIES
 from deploy.inventory import hostfiles
 from deploy.topology import Registry, Topology, TopologyError
@@ -27,15 +29,20 @@ def hosts_toml(registry: Registry, last_resort: str = "") -> str:
 
     The `host` table is always written, because containerd 1.6 rejects a file without it.
     """
-    authority = f"ca = {_quoted(ca_path(registry))}" if registry.ca else ""
-    lines = [f"server = {_quoted(last_resort or registry.server)}", "" if last_resort else authority]
+    lines = [f"server = {_quoted(last_resort or registry.server)}"]
+    lines += [] if last_resort else _tls_settings(registry, registry.server)
     if "/v2/" in last_resort:  # otherwise containerd appends /v2
         lines.append("override_path = true")
     lines.append("\n[host]")
     for url in registry.urls if last_resort else registry.mirrors:
         only_pulls = "" if url == registry.server else 'capabilities = ["pull", "resolve"]'
-        lines += [f"\n[host.{_quoted(url)}]", only_pulls, authority]
+        lines += [f"\n[host.{_quoted(url)}]", only_pulls, *_tls_settings(registry, url)]
     return OURS + "\n".join(line for line in lines if line) + "\n"
+
+
+def _tls_settings(registry: Registry, url: str) -> list[str]:
+    authority = [f"ca = {_quoted(ca_path(registry))}"] if registry.ca else []
+    return [*authority, "skip_verify = true"] if urlsplit(url).netloc in registry.skip_verify else authority
 
 
 def _quoted(text: str) -> str:
@@ -114,29 +121,31 @@ def _is_ours(path: Path) -> bool:
     return path.is_file() and path.read_bytes().startswith(OURS.encode())
 
 
-def configure(root: Path, topology: Topology) -> None:
+def configure(root: Path, topology: Topology, shared: Collection[str] = ()) -> None:
     """Write a node's registry configuration under its root directory `root`. Raises TopologyError.
 
-    The user's own configuration on the host takes precedence over the gateway's registries.
+    The user's own configuration on the host takes precedence over the gateway's registries. Nothing is
+    written at or below the paths in `shared`, because those are files of the machine.
     """
     wanted = files(topology.registries)
     for name, text in gateway_configs(topology).items():
         folders = (name, DEFAULT) if name in WITH_SUBSTITUTES else (name,)
         if name in topology.registries or not any(by_hand(each, root) for each in folders):
             wanted[f"{CERTS_D}/{name}/hosts.toml"] = (text.encode(), 0o644)
-    settle(root, wanted)
+    settle(root, wanted, shared)
 
 
-def settle(root: Path, wanted: Mapping[str, tuple[bytes, int]]) -> None:
+def settle(root: Path, wanted: Mapping[str, tuple[bytes, int]], shared: Collection[str] = ()) -> None:
     """Write the wanted registry files below a host's root directory, and remove obsolete ones.
 
-    Files that the user wrote by hand are kept.
+    Files that the user wrote by hand are kept, and so is everything at or below the paths in `shared`.
     """
     for path in (root / CERTS_D.lstrip("/")).glob("*/hosts.toml"):
-        if f"/{path.relative_to(root)}" not in wanted and _is_ours(path):
+        name = f"/{path.relative_to(root)}"
+        if name not in wanted and not is_below(Path(name), shared) and _is_ours(path):
             if b"\nca = " in path.read_bytes():
                 path.with_name("ca.pem").unlink(missing_ok=True)
             path.unlink()
             with contextlib.suppress(OSError):  # the user has put other files there
                 path.parent.rmdir()
-    write_files(root, wanted)
+    write_files(root, {name: file for name, file in wanted.items() if not is_below(Path(name), shared)})

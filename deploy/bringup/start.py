@@ -183,7 +183,9 @@ class Start:
             units = apiclients.hold(units)
         topology, files = self.plan.topology, self.plan.files(host, machine)
         initiator = topology.network.lends_initiator and topology.runs_pods(host)
-        shows = {SHARED_DIRECTORY: self.plan.state.shared_volumes} if topology.runs_pods(host) else {}
+        is_replaced = any(share.at == SHARED_DIRECTORY for share in topology.shares_of(host))
+        needs_volumes = topology.runs_pods(host) and not is_replaced
+        shows = {SHARED_DIRECTORY: self.plan.state.shared_volumes} if needs_volumes else {}
         for folder in shows.values():
             folder.mkdir(parents=True, exist_ok=True)
         return HostPlan(

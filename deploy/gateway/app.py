@@ -51,7 +51,7 @@ def declare_flags() -> flags.Flags:
     declared.string("proxy-listen", "", "The router address on which hosts can reach the proxies.")
     declared.string("proxy-clients", "", "The address range that may use the proxies.")
     declared.string("kubeconfig", "", "The kubeconfig for watching the Services to expose on the machine.")
-    declared.string("node-address", "127.0.0.1", "The address on the machine at which to expose NodePorts.")
+    declared.string("node-address", "127.0.0.1", "The machine's address for NodePorts, or empty for none.")
     declared.string("load-balancers", "", "The load balancer address range, if the router has routes to it.")
     declared.strings("host-ports", [], "Host ports to expose (protocol:address:port:host's address:port).")
     declared.string("report", "", "The file in which to list the open port forwards.")

@@ -130,7 +130,7 @@ def gateway(topology: Topology, environment: Mapping[str, str]) -> Unit:
     network = topology.network
     for_its_cluster = {
         "kubeconfig": f"{PKI_FOLDER}/{COMMANDS_KUBECONFIG}",
-        "node-address": topology.outside[0],
+        "node-address": topology.outside[0] if topology.publishes_node_ports else "",
         "report": REPORT,
         "hosts": str(network.router.network),
         "stand-ins-listen": f"{network.router.ip}:{SUBSTITUTES_PORT}",

@@ -75,7 +75,7 @@ class PortForward:
 class Settings(NamedTuple):
     """The topology's settings that affect the port forwards."""
 
-    node_address: str  # the address on the machine at which node ports are exposed
+    node_address: str  # the address on the machine at which node ports are exposed, or "" for none
     networks: Sequence[IPv4Network | IPv6Network]  # the host and routed load balancer networks
     host_ports: Sequence[HostPort] = ()
 
@@ -176,7 +176,7 @@ def _forwards_for_port(
                 yield Front(protocol, machine_address(address), port["port"]), forward
         if o.annotations_of(service).get(LOCALHOST) == "true":
             yield Front(protocol, "127.0.0.1", port["port"]), replace(forward, kind=ON_LOCALHOST)
-    if port.get("nodePort"):
+    if port.get("nodePort") and settings.node_address:
         yield Front(protocol, settings.node_address, port["nodePort"]), to_nodes
 
 

@@ -120,7 +120,7 @@ def show(url: str) -> bool:
     return True
 
 
-def why_not_open(admin: Path, service: str) -> str:
+def why_not_open(admin: Path, service: str, publishes_node_ports: bool = True) -> str:
     """Explain why a Service has no URL on this machine. `admin` is the administrator's kubeconfig."""
     namespace, _, name = service.partition("/")
     api = Api.from_kubeconfig(admin)
@@ -128,6 +128,9 @@ def why_not_open(admin: Path, service: str) -> str:
         kind = api.get(f"/api/v1/namespaces/{namespace}/services/{name}")["spec"].get("type")
     except (Unreachable, APIError) as error:
         return str(error)
+    if not publishes_node_ports:
+        forward = f"kubectl -n {namespace} port-forward service/{name} PORT"
+        return f"this cluster does not publish node ports. To reach it, run: {forward}"
     if kind in ("LoadBalancer", "NodePort"):
         return "it has no address yet; `hardway logs router gateway` may say why"
     patch = f'kubectl -n {namespace} patch service {name} -p \'{{"spec": {{"type": "LoadBalancer"}}}}\''

@@ -11,5 +11,5 @@ def for_host(topology: Topology, host: Host) -> dict[str, Bind]:
     for share in topology.shares:
         if not share.folder.exists():
             raise ValueError(f"shares: {share.folder} does not exist on this machine")
-    wanted = [share for share in topology.shares if host.name in share.hosts or not share.hosts]
+    wanted = topology.shares_of(host)
     return {share.at: Bind(share.folder, share.writable) for share in wanted if host.name != ROUTER}

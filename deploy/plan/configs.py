@@ -46,6 +46,7 @@ POD_PIDS = 4096
 IMAGE_MAXIMUM_AGE = "24h"
 # Keeps pods without a toleration away from controllers that are nodes.
 CONTROL_PLANE_TAINT = {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}
+INSTANCE_TYPE = ".kubernetes.io/instance-type"  # the end of the label's current name, and of its old one
 # Settings for a kubelet that shares its disk with the machine. A full disk must not evict pods, but memory
 # pressure still must.
 SHARED_DISK: Mapping[str, Any] = {
@@ -121,11 +122,14 @@ def host_environment(topology: Topology, host: Host, machine: Machine, cgroup_ro
 
 def resolv_conf(topology: Topology, machine: Machine) -> str:
     """Render /etc/resolv.conf. With egress, the router forwards queries to the machine's name servers."""
-    if topology.network.is_open:
-        search = f"search {' '.join(machine.search)}\n" if machine.search else ""
-        return f"nameserver {topology.network.router.ip}\n{search}"
+    network = topology.network
+    inherited = machine.search if network.is_open else ()
+    domains = inherited if network.dns_search is None else network.dns_search
+    search = f"search {' '.join(domains)}\n" if domains else ""
+    if network.is_open:
+        return f"nameserver {network.router.ip}\n{search}"
     note = "# Hosts know each other by /etc/hosts; pods ask the cluster's own DNS."
-    return f"{note}\noptions timeout:1 attempts:1\n"
+    return f"{note}\n{search}options timeout:1 attempts:1\n"
 
 
 def _bridge(
@@ -404,20 +408,23 @@ def audit_policy() -> str:
     )
 
 
+def _instance(topology: Topology, host: Host) -> dict[str, str]:
+    """Describe a node to the cloud controller, which must not replace the node's own ID or instance type."""
+    entry = {"name": host.name, "address": ",".join(topology.network.addresses_of(host.address))}
+    flags = topology.change_of(host, "kubelet").flags
+    if provider_id := flags.get("provider-id") or topology.kubelet.get("providerID"):
+        return entry | {"providerID": provider_id}
+    has_type = any(INSTANCE_TYPE in each for each in (*host.labels, flags.get("node-labels") or ""))
+    return entry if has_type else entry | {"type": "lab.host"}
+
+
 def cloud_config(topology: Topology) -> str:
     """Render the cloud-controller-manager's configuration: the router, load balancer pool and instances."""
     pool = topology.network.load_balancers
     document: dict[str, Any] = {"cluster": topology.name, "router": {"netns": ROUTER_NETNS}}
     if pool is not None:
         document["balancers"] = {"pool": str(pool)}
-    document["instances"] = [
-        {
-            "name": host.name,
-            "address": ",".join(topology.network.addresses_of(host.address)),
-            "type": "lab.host",
-        }
-        for host in topology.nodes
-    ]
+    document["instances"] = [_instance(topology, host) for host in topology.nodes]
     return _yaml(document)
 
 

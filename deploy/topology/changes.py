@@ -46,7 +46,7 @@ def _units(units: Mapping[str, UnitOverride]) -> dict[str, object]:
 
 
 def _shares(topology: Topology, host: Host) -> dict[str, object]:
-    shares = (share for share in topology.shares if host.name in share.hosts or not share.hosts)
+    shares = topology.shares_of(host)
     return {each.at: f"{each.folder}{', writable' if each.writable else ''}" for each in shares}
 
 
@@ -87,6 +87,7 @@ RULES: Mapping[str, Rule] = {
     "network.ipv6": Rule(Needs.NEW_CLUSTER, _ipv6, may_be_added=True),
     "network.clusterDNS": _network(Needs.NEW_CLUSTER, "cluster_dns"),
     "network.clusterDomain": _network(Needs.RESTART, "cluster_domain"),
+    "network.dnsSearch": _network(Needs.RESTART, "dns_search"),
     "network.loadBalancers": _network(Needs.RESTART, "load_balancers"),
     "network.proxyMode": _network(Needs.RESTART, "proxy_mode"),
     "network.ipvsScheduler": _network(Needs.RESTART, "ipvs_scheduler"),
@@ -120,6 +121,7 @@ RULES: Mapping[str, Rule] = {
     "substituteAnyTag": Rule(Needs.UP),
     "registries": Rule(Needs.UP),
     "hostPorts": Rule(Needs.UP),
+    "publishNodePorts": Rule(Needs.UP),
     "shares": Rule(Needs.RESTART, _shares),
     "units": Rule(Needs.RESTART, lambda topology, host: _units(topology.units)),
     "kubelet": Rule(Needs.RESTART, lambda topology, host: topology.kubelet),

@@ -15,6 +15,7 @@ from apimachinery.userfiles.nodes import Invalid, Node
 from apimachinery.userfiles.shapes import (
     Anything,
     Choice,
+    EvenIfEmpty,
     Field,
     ListOf,
     MapOf,
@@ -218,6 +219,9 @@ NETWORK = Record(
           meaning="The address of the cluster DNS Service."),
     Field("clusterDomain", Text("a domain name", DOMAIN), wellknown.CLUSTER_DOMAIN,
           meaning="The DNS domain of Services and pods."),
+    Field("dnsSearch", EvenIfEmpty(ListOf(Text("a domain name", DOMAIN))), None,
+          usually="those of this machine",
+          meaning="The DNS search domains of the hosts, which pods inherit. `[]` means none."),
     Field("loadBalancers", _range_or("auto", "none"), None, optional=True,
           usually="`none` if the file lists `hosts`, or else `auto`",
           meaning="Addresses for Services of type LoadBalancer. `auto` selects a range on this machine's "
@@ -251,6 +255,8 @@ REGISTRY_ENTRY = Record(
           meaning="The CA certificate that verifies the registry and its mirrors."),
     Field("plainHTTP", Switch(), False,
           meaning="Connect to the registry without TLS."),
+    Field("skipVerify", ListOf(Text("a host, with its port if it has one", REGISTRY)), (),
+          meaning="The servers, among the registry and its mirrors, whose certificates are not verified."),
 )
 SHARE = Record(
     Field("folder", Text("the path of a folder", re.compile(r"[^\0]+")),
@@ -329,6 +335,8 @@ TOPOLOGY = Record(
           {}, meaning="The endpoints of image registries, keyed by the registry name in image references."),
     Field("hostPorts", ListOf(HOST_PORT), (),
           meaning="[Host ports](network.md#from-your-machine-to-a-pod) to publish on this machine."),
+    Field("publishNodePorts", Switch(), True,
+          meaning="Publish the node ports of all Services on this machine, at the address in `outside`."),
     Field("shares", ListOf(SHARE), (),
           meaning="[Folders of this machine](storage.md#folders-and-hostpath) to mount on the hosts."),
     Field("units", UNIT_CHANGES, {},

@@ -86,6 +86,7 @@ class Network:
     services: ipaddress.IPv4Network
     cluster_dns: str
     cluster_domain: str
+    dns_search: tuple[str, ...] | None = None  # None means the machine's search domains
     proxy_mode: str = PROXY_MODES[0]  # KubeProxyConfiguration.mode
     ipvs_scheduler: str = USUAL_SCHEDULER
     pod_network: str = POD_NETWORKS[0]
@@ -171,6 +172,7 @@ class Registry:
     mirrors: tuple[str, ...] = ()
     ca: str = ""
     plain_http: bool = False
+    skip_verify: tuple[str, ...] = ()  # the servers whose certificates are not verified, as HOST[:PORT]
 
     @property
     def server(self) -> str:
@@ -242,6 +244,7 @@ class Topology:
     registries: Mapping[str, Registry] = field(default_factory=dict)
     shares: tuple[Share, ...] = ()
     host_ports: tuple[HostPort, ...] = ()
+    publishes_node_ports: bool = True
     local_registry: int | None = None  # the local registry's port on localhost
     push_from_pods: bool = False
     substitute_any_tag: bool = False
@@ -265,6 +268,10 @@ class Topology:
         """Return a unit's overrides on this host: the per-host ones applied over the cluster-wide ones."""
         general, own = (units.get(unit, UnitOverride()) for units in (self.units, host.units))
         return UnitOverride(own.exec or general.exec, {**general.flags, **own.flags})
+
+    def shares_of(self, host: Host) -> tuple[Share, ...]:
+        """Return the shares that this host mounts."""
+        return tuple(share for share in self.shares if host.name in share.hosts or not share.hosts)
 
     def runs_pods(self, host: Host) -> bool:
         """Return True if the host is a node: a worker, or a controller if the cluster uses static pods."""

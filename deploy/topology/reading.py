@@ -71,11 +71,13 @@ NOT_ON_MACHINES: Mapping[str, Callable[[Topology], object]] = {
     "network.proxyMode: none": lambda found: not found.network.has_proxy,
     "network.podNetwork: none": lambda found: not found.network.has_pod_network,
     "network.ipFamily: dual": lambda found: found.network.ipv6,
+    "network.dnsSearch": lambda found: found.network.dns_search is not None,
     "runtime: embedded": lambda found: found.runtime == "embedded",
     "runtimeClasses": lambda found: found.handlers,
     "controlPlane: pods": lambda found: found.has_static_pods,
     "registries": lambda found: found.registries,
     "hostPorts": lambda found: found.host_ports,
+    "publishNodePorts: false": lambda found: not found.publishes_node_ports,
     "shares": lambda found: found.shares,
     "localRegistry": lambda found: found.local_registry,
     "pushFromPods": lambda found: found.push_from_pods,
@@ -201,8 +203,9 @@ def _network(given: Fields, name: str, hosts: Sequence[Host]) -> Network:
         if way not in (pods, POD_NETWORKS[0]):
             raise Invalid("network.pods", f"{pods} contradicts network.podNetwork: {way}")
         pods, way = USUAL_PODS, pods
-    if not pods.prefixlen < given["nodeMaskSize"]:
-        raise Invalid("network.nodeMaskSize", f"must be between {pods.prefixlen + 1} and 30")
+    shortest = pods.prefixlen + (sum(host.role != "balancer" for host in hosts) > 1)
+    if given["nodeMaskSize"] < shortest:
+        raise Invalid("network.nodeMaskSize", f"must be between {shortest} and 30")
     if services.prefixlen > 30:
         raise Invalid("network.services", "must have at least four addresses")
     dns = given["clusterDNS"] or services[min(10, services.num_addresses - 2)]
@@ -215,6 +218,7 @@ def _network(given: Fields, name: str, hosts: Sequence[Host]) -> Network:
         services=services,
         cluster_dns=str(dns),
         cluster_domain=given["clusterDomain"],
+        dns_search=given["dnsSearch"],
         proxy_mode=given["proxyMode"],
         ipvs_scheduler=given["ipvsScheduler"],
         pod_network=way,
@@ -302,13 +306,28 @@ def _handlers(given: Mapping[str, Fields], runtime: str) -> dict[str, Handler]:
     }
 
 
+def _registry(name: str, given: Fields) -> Registry:
+    return Registry(
+        name=name,
+        mirrors=given["mirrors"],
+        ca=given["ca"],
+        plain_http=given["plainHTTP"],
+        skip_verify=given["skipVerify"],
+    )
+
+
+def is_reserved(path: str) -> bool:
+    """Return True if a host needs this normalized path for its own files, so that no share can be there."""
+    return path in RESERVED_PATHS or any(Path(path).is_relative_to(part) for part in NOT_SHARED)
+
+
 def _shares(given: Sequence[Fields], hosts: Sequence[Host], base: Path) -> tuple[Share, ...]:
     shares: list[Share] = []
     names = {host.name for host in hosts}
     for number, fields in enumerate(given):
         folder = Path(os.path.normpath(base.absolute() / os.path.expanduser(fields["folder"])))  # noqa: PTH111
         at = "/" + os.path.normpath(fields["at"] or folder).lstrip("/")
-        if at in RESERVED_PATHS or any(Path(at).is_relative_to(part) for part in NOT_SHARED):
+        if is_reserved(at):
             raise Invalid(
                 f"shares[{number}].at",
                 f"{at} is reserved for the host's own files; choose another path, such as /mnt/data",
@@ -394,11 +413,9 @@ def _topology(given: Fields, base: Path) -> Topology:
         default_storage_class=given["defaultStorageClass"],
         runtime=given["runtime"],
         handlers=_handlers(given["runtimeClasses"], given["runtime"]),
-        registries={
-            host: Registry(name=host, mirrors=way["mirrors"], ca=way["ca"], plain_http=way["plainHTTP"])
-            for host, way in given["registries"].items()
-        },
+        registries={name: _registry(name, entry) for name, entry in given["registries"].items()},
         host_ports=_host_ports(given["hostPorts"], hosts),
+        publishes_node_ports=given["publishNodePorts"],
         shares=_shares(given["shares"], hosts, base),
         local_registry=_local_registry(given["localRegistry"], name, on_machines=bool(balancer.machine)),
         push_from_pods=_push_from_pods(given),
@@ -439,9 +456,14 @@ def _check_machines(topology: Topology, balancer: Host) -> None:
         raise Invalid("outside", f"must be {balancer.address}:{API_PORT} (the balancer), or omitted")
 
 
+def from_document(root: Node, base: Path) -> Topology:
+    """Return the topology in a document whose relative paths start at `base`. Raises Invalid."""
+    return _topology(_fields(root), base)
+
+
 def _read(source: Path | Node, base: Path) -> tuple[Topology, Node]:
     with reading(source, TopologyError) as root:
-        return _topology(_fields(root), base), root
+        return from_document(root, base), root
 
 
 def opened(path: Path) -> tuple[Topology, Node]:

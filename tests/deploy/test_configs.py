@@ -7,6 +7,7 @@ import subprocess
 import tomllib
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 import yaml
@@ -157,3 +158,25 @@ def test_the_audit_policy_skips_only_the_routine_requests_of_add_ons(
 ) -> None:
     (path := tmp_path / "policy.yaml").write_text(configs.audit_policy())
     assert auditpolicy.load(str(path)).record(Attributes(User(user), verb, group, resource)).level == level
+
+
+@pytest.mark.parametrize(("given", "expected"), [(None, ["corp.test"]), ([], []), (["a.test"], ["a.test"])])
+def test_search_domains(given: list[str] | None, expected: list[str]) -> None:
+    text = configs.resolv_conf(
+        parse({"network": {"dnsSearch": given}}), replace(MACHINE, search=("corp.test",))
+    )
+    assert text.partition("search")[2].split() == expected
+
+
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    [
+        ({}, {"type": "lab.host"}),
+        ({"labels": {"node.kubernetes.io/instance-type": "large"}}, {}),
+        ({"units": {"kubelet": UnitOverride(flags={"provider-id": "a://b"})}}, {"providerID": "a://b"}),
+    ],
+)
+def test_the_cloud_keeps_what_a_node_says_about_itself(change: dict[str, Any], expected: object) -> None:
+    node = replace(TOPOLOGY.nodes[0], **change)
+    (entry,) = yaml.safe_load(configs.cloud_config(replace(TOPOLOGY, hosts=(node,))))["instances"]
+    assert {key: entry[key] for key in entry.keys() - {"name", "address"}} == expected

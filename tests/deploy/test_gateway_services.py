@@ -342,3 +342,11 @@ def test_a_connection_beyond_the_limit_is_closed_and_logged(monkeypatch, caplog)
 
     asyncio.run(test())
     assert "already has 1" in caplog.text
+
+
+def test_without_an_address_for_node_ports_only_load_balancers_are_published() -> None:
+    settings = SETTINGS._replace(node_address="")
+    assert not planned(service("NodePort"), settings=settings)
+    assert list(planned(service("LoadBalancer", ip="127.240.1.1"), settings=settings)) == [
+        Front("TCP", "127.240.1.1", 80)
+    ]

@@ -90,6 +90,21 @@ def test_what_the_topology_drops_goes_and_what_was_made_by_hand_stays(tmp_path: 
     assert sorted(path.name for path in by_hand.parent.parent.iterdir()) == ["b.org", "c.org"]
 
 
+def test_only_the_named_servers_are_not_verified() -> None:
+    entry = {"mirrors": ["https://one.test:8443", "https://two.test"], "skipVerify": ["one.test:8443"]}
+    document = tomllib.loads(registries.hosts_toml(parsed({"a.org": entry})["a.org"]))
+    assert [url for url, host in document["host"].items() if host.get("skip_verify")] == entry["mirrors"][:1]
+    assert "skip_verify" not in document
+
+
+@pytest.mark.parametrize("shared", [DIRECTORY, f"{DIRECTORY}/docker.io"])
+def test_a_shared_folder_is_left_as_it_is(tmp_path: Path, shared: str) -> None:
+    folder = tmp_path / shared.lstrip("/")
+    folder.mkdir(parents=True)
+    registries.configure(tmp_path, parse(TOPOLOGY), [shared])
+    assert not any(folder.iterdir())
+
+
 def configured(root: Path, **changes: object) -> dict[str, Any]:
     """The documents of a node by registry, after `up`."""
     registries.configure(root, parse({**TOPOLOGY, **changes}))
