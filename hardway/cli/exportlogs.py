@@ -4,12 +4,8 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import json
 import shlex
-import shutil
 import subprocess
-import sys
-import time
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
@@ -20,9 +16,10 @@ from deploy.machines import plan, ssh
 from deploy.machines.ssh import each
 from deploy.system import invoker
 from deploy.topology import Host, Topology
-from hardway.cli import status, why
+from hardway.cli import output, status, why
 from hardway.cli.context import Context
-from hardway.status import logs as export
+from hardway.status import logs
+from hardway.status.redaction import Redactor
 from hardway.status.versions import versions
 from hardway.why.terminal import render
 
@@ -44,29 +41,42 @@ def export_logs(context: Context) -> int:
     topology, state = context.topology, context.state
     if not state.kubeconfig.exists() and not (state.root / "hosts").exists():
         raise ValueError("there is no cluster yet; run `hardway up` to create it")
-    target = context.arguments.folder or Path(
-        f"hardway-{topology.name}-logs-{time.strftime('%Y%m%d-%H%M%S')}"
-    )
-    export.begin(target)
-    if remote := [host for host in topology.hosts if context.access(host).state_folder is None]:
-        _warn(each(remote, lambda host: _fetch(topology, host, target)))
-        _warn(export.redact_archives(target))
-    else:
-        _warn(export.local_logs(state, target))
-    shutil.copyfile(context.arguments.topology, target / "topology.yaml")
-    (target / "versions.json").write_text(json.dumps(versions(), indent=1))
-    report = status.inspector(context).report()
-    (target / "status.txt").write_text(report.text() + "\n")
-    if report.is_up:
-        _warn(export.objects(context.admin_kubeconfig, target))
-        _warn(_diagnose_namespaces(context, target / "why"))
+    target = context.arguments.folder or Path(logs.default_name(topology.name))
+    logs.begin(target)
+    _collect(context, target)
     for path in (target, *target.rglob("*")):
         invoker.give_to_sudoer(path)
     print(target)
     return 0
 
 
-def _diagnose_namespaces(context: Context, folder: Path) -> Iterator[str]:
+def _collect(context: Context, folder: Path) -> None:
+    topology, report = context.topology, status.inspector(context).report()
+    lists, redactor = _read_objects(context) if report.is_up else ({}, Redactor())
+    export = logs.Export(folder, redactor)
+    export.write_text("topology.yaml", Path(context.arguments.topology).read_text(errors="replace"))
+    export.write_json("versions.json", versions())
+    export.write_text("status.txt", report.text() + "\n")
+    for name, found in lists.items():
+        export.write_json(f"{name}.json", found)
+    if remote := [host for host in topology.hosts if context.access(host).state_folder is None]:
+        _warn(each(remote, lambda host: _fetch(topology, host, export)))
+    else:
+        _warn(logs.local_logs(context.state, export))
+    if lists:  # `why` quotes pods, so it is exported only if their private values are known
+        _warn(_diagnose_namespaces(context, export))
+
+
+def _read_objects(context: Context) -> tuple[dict[str, o.Object], Redactor]:
+    try:
+        with contextlib.closing(Api.from_kubeconfig(context.admin_kubeconfig)) as api:
+            return logs.read_objects(api, output.warn)
+    except (Unreachable, APIError, FileNotFoundError) as error:
+        output.warn(f"nodes, events, pods were not exported: the API did not respond ({error})")
+        return {}, Redactor()
+
+
+def _diagnose_namespaces(context: Context, export: logs.Export) -> Iterator[str]:
     """Save the output of `why` for each namespace that is not healthy. Yields a message for each failure."""
     try:
         with contextlib.closing(Api.from_kubeconfig(context.admin_kubeconfig)) as api:
@@ -74,8 +84,7 @@ def _diagnose_namespaces(context: Context, folder: Path) -> Iterator[str]:
         for name in names[:MAX_NAMESPACES]:
             found = why.diagnose(context, [f"namespace/{name}"], None)
             if found.explanation.state != "healthy":
-                folder.mkdir(exist_ok=True)
-                (folder / f"{name}.txt").write_text(render(found.explanation, found.logs) + "\n")
+                export.write_text(f"why/{name}.txt", render(found.explanation, found.logs) + "\n")
     except (Unreachable, APIError, *HOST_ERRORS, OSError, ValueError) as error:
         yield f"not all namespaces were diagnosed: {error}"
     else:
@@ -85,27 +94,25 @@ def _diagnose_namespaces(context: Context, folder: Path) -> Iterator[str]:
 
 def _warn(sentences: Iterable[str]) -> None:
     for sentence in filter(None, sentences):
-        print(f"warning: {sentence}", file=sys.stderr)
+        output.warn(sentence)
 
 
-def _fetch(topology: Topology, host: Host, target: Path) -> str:
-    """Download a machine's daemon and pod logs as an archive. Return an error message, or "" on success."""
-    logs = [*(unit.log.lstrip("/") for unit in plan.units(topology, host)), "var/log/pods"]
-    command = f"tar -C / -cz --ignore-failed-read {shlex.join(logs)}"
-    archive = target / f"{host.name}.tar.gz"
-    with archive.open("xb") as out:
+def _fetch(topology: Topology, host: Host, export: logs.Export) -> str:
+    """Export a machine's daemon and pod logs as an archive. Return an error message, or "" on success."""
+    paths = [*(unit.log.lstrip("/") for unit in plan.units(topology, host)), "var/log/pods"]
+    command = f"tar -C / -cz --ignore-failed-read {shlex.join(paths)}"
+    name, problem = f"{host.name}.tar.gz", ""
+    with export.scratch_file() as download:
         try:
-            code, errors = ssh.run(host, command, out.write, timeout=WAIT_TIMEOUT)
+            code, errors = ssh.run(host, command, download.write, timeout=WAIT_TIMEOUT)
         except ssh.NoSession as error:
-            archive.unlink()
             return str(error)
         except subprocess.TimeoutExpired:
-            return (
-                f"{host.name}: {archive.name} is incomplete, because copying timed out after "
-                f"{WAIT_TIMEOUT:g} s"
-            )
-    # Tar exits with 1 if a log grew while being read.
-    if code in (0, 1) and archive.stat().st_size:
-        return ""
-    archive.unlink()
-    return f"{host.name}: {ssh.complaint(errors)}"
+            problem = f"{host.name}: {name} is incomplete, because copying timed out after {WAIT_TIMEOUT:g} s"
+        else:
+            if code not in (0, 1) or not download.tell():  # tar exits with 1 if a log grew while being read
+                return f"{host.name}: {ssh.complaint(errors)}"
+        download.seek(0)
+        if export.write_archive(name, download):
+            return problem
+    return problem or f"{name} lacks some logs, because the download was damaged"

@@ -29,6 +29,7 @@ from deploy.plan.state import State
 from deploy.system import invoker, statedir
 from hardway.kind import config, kubeconfig, machine
 from hardway.kind.config import DEFAULT_NAME, PREFIX
+from hardway.status import logs
 
 KIND_VERSION = "0.33.0"  # the version of kind whose command line this is
 
@@ -222,10 +223,9 @@ def export_logs(arguments: argparse.Namespace) -> None:
         target = Path(arguments.folder or tempfile.mkdtemp()).absolute()
     _say(arguments, f"Exporting logs for cluster {json.dumps(name)} to:")
     if target.is_dir() and any(target.iterdir()):
-        _hardway(arguments, name, "export-logs", cwd=target, stdout=None)
-    else:
-        invoker.make_folders(target.parent)
-        _hardway(arguments, name, "export-logs", str(target), stdout=None)
+        target /= logs.default_name(PREFIX + name)
+    invoker.make_folders(target.parent)
+    _hardway(arguments, name, "export-logs", str(target), stdout=None)
 
 
 def _load(arguments: argparse.Namespace, *sources: str, **options: Any) -> None:

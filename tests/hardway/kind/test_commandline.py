@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import argparse
 import socket
 import subprocess
 from pathlib import Path
@@ -101,6 +102,15 @@ def ran(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, ...]]:
     found: list[tuple[str, ...]] = []
     monkeypatch.setattr(commands, "_hardway", recording(found))
     return found
+
+
+def test_logs_go_into_a_new_folder_inside_a_full_one(
+    ran: list[tuple[str, ...]], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(commands, "_existing", lambda arguments: "a")
+    (tmp_path / "older.log").touch()
+    commands.export_logs(argparse.Namespace(folder=str(tmp_path), quiet=True))
+    assert Path(ran[0][1]).parent == tmp_path  # `export-logs` prints this path
 
 
 @pytest.mark.parametrize(

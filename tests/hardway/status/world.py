@@ -18,7 +18,7 @@ from deploy.access.unitstatus import UnitStatus
 from deploy.hosts.inspection import OK
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, Topology, load
-from hardway.cli import status, why
+from hardway.cli import exportlogs, status, why
 from hardway.cli.context import Context
 from hardway.probes import health
 from hardway.status.inspector import Inspector
@@ -153,3 +153,11 @@ class World(contextlib.ExitStack):
             self._printed(why.why, object=[name], namespace=None, all_paths=False, output="json")[1]
         )
         return {**found, "notes": [each for each in found["notes"] if not each.startswith("The machine")]}
+
+    def export_logs(self, folder: Path) -> dict[str, str]:
+        """Run `export-logs`, and return the text of each file by its name."""
+        for host in self.hosts.values():
+            host.state_folder = self.state.host(host.host)
+        self._printed(exportlogs.export_logs, folder=folder, topology=TOPOLOGIES / "lab.yaml")
+        files = (each for each in folder.rglob("*") if each.is_file())
+        return {str(each.relative_to(folder)): each.read_text() for each in files}
