@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import yaml
 
@@ -203,9 +204,13 @@ def _current(root: Node, base: Path, file: Path | str = "", chosen: str = "", se
     credentials = _credentials(user)
     if not (server := server or cluster.fields["server"]):
         raise cluster.invalid("server", "must be set")
+    if not _is_url(server):
+        raise cluster.invalid("server", f"{server!r} is not a URL such as https://HOST:6443")
     proxy = cluster.fields["proxy-url"] or ""
     if proxy and not re.match(r"http://[^/]", proxy):
         raise cluster.invalid("proxy-url", "only http:// proxies are supported")
+    if proxy and not _is_url(proxy):  # the message omits it, because it may contain a password
+        raise cluster.invalid("proxy-url", "is not a URL such as http://HOST:3128")
     return replace(
         credentials,
         server=server.rstrip("/"),
@@ -216,6 +221,15 @@ def _current(root: Node, base: Path, file: Path | str = "", chosen: str = "", se
         namespace=context.fields["namespace"] or "",
         ca_file=cluster.source("certificate-authority"),
     )
+
+
+def _is_url(text: str) -> bool:
+    try:
+        parts = urlsplit(text)
+        host, _port = (parts.hostname or "").encode("idna"), parts.port
+    except ValueError:
+        return False
+    return parts.scheme in ("http", "https") and bool(host) and text.isprintable() and " " not in text
 
 
 def _credentials(user: _Entry) -> Kubeconfig:

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from pki.kubeconfig import Kubeconfig, KubeconfigError, build, dump, load, parse
+from pki.kubeconfig import Kubeconfig, KubeconfigError, build, dump, load, parse, single
 
 WRITTEN = build("lab", "https://10.0.0.1:6443", b"CA", b"CERT", b"KEY", user="admin")
 
@@ -77,3 +77,21 @@ def test_the_file_is_named(text: str, message: str, tmp_path: Path) -> None:
     path.write_text(text)
     with pytest.raises(KubeconfigError, match=f"broken:1: {message}"):
         load(path)
+
+
+@pytest.mark.parametrize(
+    "cluster",
+    [
+        {"server": "https://[::1"},
+        {"server": "https://host:99999"},
+        {"server": "https://host:port"},
+        {"server": "https://a..b"},
+        {"server": "https://a b"},
+        {"server": "ftp://host"},
+        {"server": "https://host", "proxy-url": "http://ann:secret@host:port"},
+    ],
+)
+def test_a_bad_url_is_refused_with_its_field(tmp_path: Path, cluster: dict[str, str]) -> None:
+    with pytest.raises(KubeconfigError, match=f"{[*cluster][-1]}: .*is not a URL") as raised:
+        parse(single("a", cluster, "ann", {}), tmp_path)
+    assert "secret" not in str(raised.value)
