@@ -63,9 +63,9 @@ def all_nodes(topology: Topology, admin: Path) -> list[Host]:
     return roster.workers(topology, admin) if topology.on_machines else list(topology.nodes)
 
 
-def lock(topology: Topology, state: State) -> AbstractContextManager[object]:
+def lock(topology: Topology, state: State, purpose: str = "") -> AbstractContextManager[object]:
     """Return the lock that lets only one command change the cluster at a time. Raises Busy."""
-    return machine_lock.lock(state) if topology.on_machines else state.lock()
+    return machine_lock.lock(state, purpose) if topology.on_machines else state.lock(purpose)
 
 
 def addon_folders(topology: Topology, state: State, *, for_change: bool) -> AbstractContextManager[Folders]:

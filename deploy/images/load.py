@@ -56,12 +56,22 @@ def also_called(image: Image, asked: str) -> Image:
 
 
 class Loader:
-    """Loads images into one cluster, whose archives are in `directory`. `only` limits them to some nodes."""
+    """Loads images into one cluster, whose archives are in `directory`. `only` limits them to some nodes.
+
+    `turn` locks the cluster, and yields the workers that it has by then, which take the place of `workers`.
+    """
 
     def __init__(
-        self, directory: Path, workers: Workers, *, only: Collection[str] = (), timeout: float = TIMEOUT
+        self,
+        directory: Path,
+        workers: Workers,
+        *,
+        only: Collection[str] = (),
+        timeout: float = TIMEOUT,
+        turn: Callable[[], contextlib.AbstractContextManager[Workers]] | None = None,
     ) -> None:
         self._directory, self._workers = directory, workers
+        self._turn = turn or (lambda: contextlib.nullcontext(workers))
         self._only, self._timeout = frozenset(only), timeout
         self._progress = Progress(Reporter())
 
@@ -74,8 +84,9 @@ class Loader:
 
     @contextlib.contextmanager
     def _changing(self, pruned: Collection[str] = ()) -> Iterator[None]:
-        """Lock the archives during the block, and then call `cleanup.free_loaded`."""
-        with stored.alone(self._directory, lambda: self._progress.step("waiting for another load to finish")):
+        """Lock the cluster and the archives during the block, and then call `cleanup.free_loaded`."""
+        on_wait = partial(self._progress.step, "waiting for another load to finish")
+        with self._turn() as self._workers, stored.alone(self._directory, on_wait):
             yield
             cleanup.free_loaded(self._directory, self._workers, self._progress.step, pruned)
 
@@ -111,41 +122,45 @@ class Loader:
         if name is not None and len(wanted) != 1:
             raise LoadError("--as: cannot give one name to several images")
         failed = 0
-        with self._changing():
-            for source in wanted:
-                title = "standard input" if source == sources.STDIN else source
-                try:
-                    self._load(source, title, name, plan)
-                except (LoadError, BadImage) as error:
-                    failed = 1
-                    self._progress.step(f"NOT LOADED  {title}: {error}")
+        for source in wanted:
+            title = "standard input" if source == sources.STDIN else source
+            try:
+                self._load(source, title, name, plan)
+            except (LoadError, BadImage) as error:
+                failed = 1
+                self._progress.step(f"NOT LOADED  {title}: {error}")
         return failed
-
-    @contextlib.contextmanager
-    def _read(
-        self, source: str, plan: folder.Plan | None, count: Callable[[int], None]
-    ) -> Iterator[list[Image]]:
-        if plan is not None:
-            with folder.built(Path(source), plan, self._directory, self._progress.step) as image:
-                yield [image]
-        else:
-            with sources.opened(source, self._directory, count) as files:
-                yield list(map(standalone, read_images(files)))
 
     def _load(self, source: str, title: str, name: str | None, plan: folder.Plan | None) -> None:
         def count(number: int) -> None:
             self._progress.count(number, f"reading {title}")
 
+        with contextlib.ExitStack() as locks, contextlib.ExitStack() as reading:
+            if plan is not None:
+                locks.enter_context(self._changing())  # its base may be a loaded image
+                built = folder.built(Path(source), plan, self._directory, self._progress.step)
+                found = named([reading.enter_context(built)], name)
+            else:
+                # Reading a pipe can take long, so other commands may change the cluster until it has ended.
+                self._directory.mkdir(parents=True, exist_ok=True)
+                files = reading.enter_context(sources.opened(source, self._directory, count))
+                found = named(list(map(standalone, read_images(files))), name)
+                found = [also_called(image, source) for image in found] if sources.is_name(source) else found
+                locks.enter_context(self._changing())
+            self._store_and_deliver(found, count, reading.close)
+
+    def _store_and_deliver(
+        self, images: Sequence[Image], count: Callable[[int], None], free_source: Callable[[], None]
+    ) -> None:
         before = set(self._directory.glob(stored.PATTERN))
         deliveries: list[Delivery] = []
         try:
-            with self._read(source, plan, count) as images:
-                found = [replace(image, nodes=self._only) for image in named(images, name)]
-                if plan is None and sources.is_name(source):
-                    found = [also_called(image, source) for image in found]
-                for layer in (each for image in found for each in image.layers if self._workers.embedded):
-                    layers.check_kind(layer.descriptor["mediaType"])
-                archives = [stored.keep(image, self._directory, count) for image in found]
+            for layer in (each for image in images for each in image.layers if self._workers.embedded):
+                layers.check_kind(layer.descriptor["mediaType"])
+            archives = [
+                stored.keep(replace(image, nodes=self._only), self._directory, count) for image in images
+            ]
+            free_source()  # the workers may need its space
             for archive in archives:
                 receivers = [each for each in self._patient_workers() if archive.is_for(each.worker.host)]
                 deliveries.append(Delivery(archive, receivers, self._progress))

@@ -3,19 +3,26 @@
 from __future__ import annotations
 
 import contextlib
-import fcntl
 from collections.abc import Iterator
 
-from deploy.plan.state import Busy, State
+from deploy.plan import folder
+from deploy.plan.lock import held
+from deploy.plan.state import State
 
 
 @contextlib.contextmanager
-def lock(state: State) -> Iterator[None]:
-    """Hold the cluster's lock while the block runs. Raises Busy if another command holds it."""
+def lock(state: State, purpose: str = "") -> Iterator[None]:
+    """Hold the cluster's lock while the block runs. Raises Busy if another command holds it.
+
+    A state folder that was created only for the lock is removed again.
+    """
+    is_new = not folder.is_state(state.root)
     state.make()
-    with (state.root / "lock").open("w") as file:
+    with held(state.root / "lock", state.name, purpose):
+        before = set(state.root.iterdir())
         try:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise Busy(f"another command is changing cluster {state.name!r}") from None
-        yield
+            yield
+        finally:
+            with contextlib.suppress(FileNotFoundError):
+                if is_new and {*state.root.iterdir(), *state.images.iterdir()} == before:
+                    folder.empty(state.root)

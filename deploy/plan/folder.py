@@ -209,6 +209,11 @@ def _removable(root: Path, mark: Mark) -> Iterator[Path]:
                 yield root / name
 
 
+def check_empty(root: Path) -> None:
+    """Raise NotOurs if `empty` would refuse this folder."""
+    refuse_mounts(*_removable(root, examine(root)))
+
+
 def empty(root: Path) -> list[str]:
     """Delete everything that Hardway created in a state folder, and return the names that remain.
 

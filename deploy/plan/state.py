@@ -8,7 +8,6 @@ used to reach it.
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import hashlib
 import os
 import shutil
@@ -18,8 +17,8 @@ from functools import cached_property
 from pathlib import Path
 
 from componentbase import mountinfo, wellknown
-from deploy import ExpectedError
 from deploy.plan import folder
+from deploy.plan.lock import held
 from deploy.topology import ROUTER
 
 RUN = Path("/run/hardway")
@@ -29,10 +28,6 @@ INIT_SOCKET = "/run/hardway/init.sock"
 INIT = "hardway-init"
 # Overlayfs reads these as separators in its mount options.
 FORBIDDEN = frozenset(",:\\")
-
-
-class Busy(ExpectedError):
-    """Another `up` or `down` is changing this cluster."""
 
 
 def _digest(path: Path) -> str:
@@ -172,57 +167,16 @@ class State:
         return f"{self.cgroup}/{host}"
 
     @contextlib.contextmanager
-    def lock(self) -> Iterator[int]:
-        """Lock this cluster for a change. Raises Busy at once if another process holds the lock.
-
-        Yields the descriptor. The file exists only while the lock is held, or if its holder was killed.
-        """
-        descriptor = self._locked()
+    def lock(self, purpose: str = "") -> Iterator[None]:
+        """Lock this cluster for a change. Raises Busy at once if another process holds the lock."""
         try:
-            os.ftruncate(descriptor, 0)
-            os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
-            yield descriptor
+            with held(self.lock_file, self.name, purpose):
+                yield
         finally:
-            if self._is_lock_file(descriptor):  # after `forget`, the path may be another process's lock
-                self.lock_file.unlink(missing_ok=True)
-            os.close(descriptor)
-
-    def _is_lock_file(self, descriptor: int) -> bool:
-        try:
-            return os.path.samestat(os.fstat(descriptor), self.lock_file.stat())
-        except FileNotFoundError:
-            return False
-
-    def _open_lock_file(self, retries: int = 3) -> int:
-        try:
-            RUN.mkdir(mode=0o755, exist_ok=True)
-            return os.open(self.lock_file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        except FileExistsError, FileNotFoundError:
-            # Another cluster's `down` may have just removed the empty folder, which can fail either call.
-            if retries == 0:
-                raise
-            return self._open_lock_file(retries - 1)
-
-    def _locked(self) -> int:
-        while True:
-            descriptor = self._open_lock_file()
-            try:
-                fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
-                owner = os.pread(descriptor, 32, 0).decode(errors="replace").strip()
-                os.close(descriptor)
-                raise Busy(
-                    f"cluster {self.name!r} is being changed by process {owner or 'unknown'}"
-                ) from None
-            if self._is_lock_file(descriptor):
-                return descriptor
-            # The previous holder deleted the file, so this lock is on an unlinked file. Try again.
-            os.close(descriptor)
+            with contextlib.suppress(OSError):  # unless another cluster uses it
+                RUN.rmdir()
 
     def forget(self) -> None:
-        """Remove the cluster's files below /run, the lock file last. The caller must hold the lock."""
+        """Remove the cluster's files below /run, except for the lock, which the caller must hold."""
         shutil.rmtree(self.run, ignore_errors=True)
         (RUN / f"{self.id}.lock").unlink(missing_ok=True)  # the lock file of older releases
-        self.lock_file.unlink(missing_ok=True)
-        with contextlib.suppress(OSError):
-            RUN.rmdir()

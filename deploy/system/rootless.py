@@ -348,17 +348,17 @@ def _run_inside(holder: int, action: Callable[[], int]) -> int:
     try:
         with Forwarder() as forwarder:
             _enter(holder)
-            linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL)  # for `exit_with_caller`
-            return forwarder.fork(action)
+            linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL)
+            return forwarder.fork(lambda: _until_caller_dies(action))
     except OSError as error:
         print(f"hardway: cannot enter the rootless cluster: {error}", file=sys.stderr)
         return 1
 
 
-def exit_with_caller() -> None:
-    """Inside a rootless cluster, arrange to receive SIGTERM when the user's calling process dies."""
-    if inside():
-        linux.control(linux.PR_SET_PDEATHSIG, signal.SIGTERM)
+def _until_caller_dies(action: Callable[[], int]) -> int:
+    """Run `action`, and send it SIGTERM if the user's process outside the cluster is killed."""
+    linux.control(linux.PR_SET_PDEATHSIG, signal.SIGTERM)
+    return action()
 
 
 def accounts_outside() -> socket.socket | None:

@@ -27,6 +27,9 @@ from hardway.chaos.targets import View
 ELECTED = {"scheduler": "kube-scheduler", "controllers": "kube-controller-manager"}
 SSH_TIMEOUT = 15.0  # seconds for a request to a machine, which includes the login
 
+# While the holder of the cluster's lock announces this purpose, the end of a fault may start hosts.
+UNDOING_FAULTS = "undoing faults"
+
 
 class Layout(Protocol):
     """The hosts and units of a cluster, which may be a simulated one."""

@@ -16,13 +16,13 @@ from types import FrameType
 from componentbase import interrupts
 from componentbase.flags import parse_duration
 from deploy.hosts import network
+from deploy.plan import lock
 from deploy.plan.state import State
-from deploy.system import rootless
 from deploy.topology import Topology
 from deploy.topology.origin import APPLIED
 from hardway.chaos import active, catalogue, machines, targets, watchdog
 from hardway.chaos.catalogue import FAULTS, Entry
-from hardway.chaos.cluster import Cluster
+from hardway.chaos.cluster import UNDOING_FAULTS, Cluster
 from hardway.chaos.faults import disks, machine
 from hardway.chaos.faults.fault import FaultError
 from hardway.chaos.real import runfiles
@@ -128,8 +128,12 @@ def run(topology: Topology, state: State, arguments: argparse.Namespace) -> int:
 
 
 def before_down(topology: Topology, state: State, arguments: argparse.Namespace) -> None:
-    """Undo all faults, such as small disks and forged certificates, before the cluster is taken down."""
+    """Undo all faults, such as small disks and forged certificates, before the cluster is taken down.
+
+    The caller holds the cluster's lock.
+    """
     cluster = cluster_of(topology, state, arguments)
+    lock.announce(state.lock_file, UNDOING_FAULTS)
     if runfiles.unfinished(cluster) and network.is_namespace(state.router_netns):  # or after `up`
         # Imported here because it loads the API client.
         from hardway.chaos.real import cleanup
@@ -137,6 +141,7 @@ def before_down(topology: Topology, state: State, arguments: argparse.Namespace)
         print("Stopping a `hardway chaos` run and removing what it created.", flush=True)
         cleanup.end_runs(cluster)
     active.undo_all(cluster)
+    lock.announce(state.lock_file, "")
 
 
 def resume_watchdog(topology: Topology, state: State) -> None:
@@ -296,17 +301,15 @@ def _inject(cluster: Cluster, arguments: argparse.Namespace) -> int:
             "Targeting a host affects all its daemons. "
             f"To target one daemon, use a name such as: {arguments.targets[0]}/{units[0]}"
         )
-    rootless.exit_with_caller()
-    with interrupts.on_stop_signals():
-        with _finishing(f"{entry.name} {where}") as signals:
-            handle = active.inject(cluster, entry.name, chosen, duration, detached=arguments.detach, **params)
-        if arguments.detach or (not entry.lasting and duration is None):
-            print(_final_line(entry, where, handle))
-            return 0
-        if not signals:
-            _wait(f"{entry.name} {where}", duration)
-        with _finishing(f"the end of {entry.name} {where}"):
-            handle.undo()
+    with _finishing(f"{entry.name} {where}") as signals:
+        handle = active.inject(cluster, entry.name, chosen, duration, detached=arguments.detach, **params)
+    if arguments.detach or (not entry.lasting and duration is None):
+        print(_final_line(entry, where, handle))
+        return 0
+    if not signals:
+        _wait(f"{entry.name} {where}", duration)
+    with _finishing(f"the end of {entry.name} {where}"):
+        handle.undo()
     print("undone")
     return 0
 

@@ -52,8 +52,7 @@ def options(parser: argparse.ArgumentParser) -> None:
 
 def addons(context: Context) -> int:
     for_change = context.arguments.action != "list"
-    opened = addon_folders(context.topology, context.state, for_change=for_change)
-    with context.lock() if for_change else contextlib.nullcontext(), opened as folders:
+    with addon_folders(context.topology, context.state, for_change=for_change) as folders:
         return _act(context, folders)
 
 

@@ -71,13 +71,12 @@ def run_backup(context: Context) -> int:
     # A recovered topology omits most fields.
     is_complete = described.is_file() and described.name != folder.RECOVERED
     source = save.Source(cluster, state, context.access, nodes, described if is_complete else None)
-    with context.lock():  # `worker remove` could move volumes during the backup
-        try:
-            about = save.save(source, file, without, print)
-        except archive.BackupError:
-            for problem in status.inspector(context).expired():
-                raise archive.BackupError(f"backup: {problem}. {problem.fix}") from None
-            raise
+    try:
+        about = save.save(source, file, without, print)
+    except archive.BackupError:
+        for problem in status.inspector(context).expired():
+            raise archive.BackupError(f"backup: {problem}. {problem.fix}") from None
+        raise
     invoker.give_to_sudoer(file)
     parts = ", ".join(["objects", *(part for part in save.PARTS if part not in without), "files"])
     size = file.stat().st_size / 1e6
@@ -93,8 +92,7 @@ def _old_cluster_stopped(context: Context) -> Iterator[None]:
     old = applied.load(context.state.root) or context.topology
     chaos.before_down(old, context.state, context.arguments)
     down.stop(context.state, old)
-    with context.lock():  # `stop` has deleted the file that the first lock was held on
-        yield
+    yield
 
 
 class _TopologyChoice:
@@ -187,16 +185,15 @@ def run_restore(context: Context) -> int:
     choice = _TopologyChoice(context)
     stop_old = partial(_old_cluster_stopped, context) if arguments.replace else None
     try:
-        with context.lock():
-            lines = restore.into_local_cluster(
-                arguments.file,
-                context.topology,
-                state,
-                stop_old=stop_old,
-                choose=choice.choose,
-                record=choice.record,
-            )
-            choice.record(state.root)
+        lines = restore.into_local_cluster(
+            arguments.file,
+            context.topology,
+            state,
+            stop_old=stop_old,
+            choose=choice.choose,
+            record=choice.record,
+        )
+        choice.record(state.root)
     except restore.ClusterExists as error:
         raise archive.BackupError(context.for_this_cluster(str(error))) from None
     print(choice.context.for_this_cluster("\n".join(lines)), *choice.notes, sep="\n")
@@ -207,9 +204,8 @@ def restore_on_machines(context: Context) -> int:
     if context.arguments.replace:
         raise ValueError("restore: --replace is not supported for a cluster on machines")
     record = context.recorder()
-    with context.lock():
-        run = Up(context.topology, context.state, Reporter())
-        lines = machines.restore_on_machines(run, context.arguments.file)
-        record()
+    run = Up(context.topology, context.state, Reporter())
+    lines = machines.restore_on_machines(run, context.arguments.file)
+    record()
     print(context.for_this_cluster("\n".join(lines)))
     return 0

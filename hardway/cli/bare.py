@@ -27,7 +27,7 @@ from deploy.topology.fields import HOST_NAME, NAME
 from hardway.barecheck import chapters, collect
 from hardway.cli import hosts
 from hardway.cli.context import Context
-from hardway.cli.down import remove_state
+from hardway.cli.down import check_removable, remove_state
 from hardway.drills.records import Records
 
 NAMES = [host.name for host in layout.HOSTS]
@@ -116,19 +116,22 @@ def _up(state: State, arguments: argparse.Namespace) -> int:
             raise ValueError(f"--copy: {path} contains the hosts' own state folder")
     jumpbox = BareHost(state, layout.JUMPBOX.name)
     invoker.make_folders(state.root.parent)
-    with state.lock():
-        were_up = all(BareHost(state, node.name).is_up() for node in layout.NODES)
-        up.run(state, arguments.programs, print, needs_kubeadm=arguments.kubeadm)
-        for path in copies:
-            up.copy_in(jumpbox, path)
-        if arguments.kubeadm and not (wanted.is_built and were_up):
-            _make_ready(state, wanted)
-        _finish(state)
+    were_up = all(BareHost(state, node.name).is_up() for node in layout.NODES)
+    up.run(state, arguments.programs, print, needs_kubeadm=arguments.kubeadm)
+    for path in copies:
+        up.copy_in(jumpbox, path)
+    if arguments.kubeadm and not (wanted.is_built and were_up):
+        _make_ready(state, wanted)
+    _finish(state)
     print(table(("HOST", "ADDRESS"), [(host.name, host.address) for host in layout.HOSTS]))
-    if not arguments.no_shell and sys.stdin.isatty() and sys.stdout.isatty():
-        print("The hosts keep running after `exit`. Run `hardway bare shell` to log in again.")
-        return jumpbox.shell()
     return 0
+
+
+def _log_in(state: State, arguments: argparse.Namespace) -> int:
+    if arguments.no_shell or not (sys.stdin.isatty() and sys.stdout.isatty()):
+        return 0
+    print("The hosts keep running after `exit`. Run `hardway bare shell` to log in again.")
+    return BareHost(state, layout.JUMPBOX.name).shell()
 
 
 def _reset(state: State, arguments: argparse.Namespace) -> int:
@@ -144,10 +147,9 @@ def _reset(state: State, arguments: argparse.Namespace) -> int:
         if (drills := Records(state)).current():
             drills.end()
 
-    with state.lock():
-        up.run(state, (), print, needs_kubeadm=True, before_boot=erase)
-        _make_ready(state, replace(wanted, is_built=False))
-        _finish(state)
+    up.run(state, (), print, needs_kubeadm=True, before_boot=erase)
+    _make_ready(state, replace(wanted, is_built=False))
+    _finish(state)
     return 0
 
 
@@ -187,8 +189,7 @@ def _check(state: State, arguments: argparse.Namespace) -> int:
 
 
 def _down(state: State, _: argparse.Namespace) -> int:
-    with state.lock():
-        stopped = down.stop(state, installed.topology_of(state), limit=0)
+    stopped = down.stop(state, installed.topology_of(state), limit=0)
     for name in stopped.leftovers:
         print(f"could not remove cgroup {name}", file=sys.stderr)
     print("stopped the bare hosts" if stopped.hosts else "the bare hosts were already down")
@@ -196,25 +197,30 @@ def _down(state: State, _: argparse.Namespace) -> int:
 
 
 def _clean(state: State, arguments: argparse.Namespace) -> int:
+    context = Context(installed.topology_of(state), state, arguments)
+    check_removable(context)
     code = _down(state, arguments)
-    remove_state(Context(installed.topology_of(state), state, arguments))
+    remove_state(context)
     return code
 
 
 class Action(NamedTuple):
-    """A subcommand of `hardway bare`, with its help text, handler and options."""
+    """A subcommand of `hardway bare`, with its help text, handlers and options."""
 
     help: str
-    run: Callable[[State, argparse.Namespace], int]
+    change: Callable[[State, argparse.Namespace], int] | None = None  # runs with the hosts' lock
     options: Callable[[argparse.ArgumentParser], None] | None = None
+    use: Callable[[State, argparse.Namespace], int] | None = None  # runs afterwards, without the lock
 
 
 ACTIONS: Mapping[str, Action] = {
-    "up": Action("start the hosts, and open a shell on the jumpbox", _up, _up_options),
-    "shell": Action("open a shell on the jumpbox, or on another host", _shell, _shell_options),
-    "exec": Action("run a command on a host: exec HOST -- COMMAND", _exec, _exec_options),
+    "up": Action("start the hosts, and open a shell on the jumpbox", _up, _up_options, _log_in),
+    "shell": Action("open a shell on the jumpbox, or on another host", options=_shell_options, use=_shell),
+    "exec": Action("run a command on a host: exec HOST -- COMMAND", options=_exec_options, use=_exec),
     "check": Action(
-        "show which chapters of the tutorial are complete, and the first mistake", _check, _check_options
+        "show which chapters of the tutorial are complete, and the first mistake",
+        options=_check_options,
+        use=_check,
     ),
     "reset": Action("erase the three nodes, and rebuild the --kubeadm cluster", _reset, _cluster_options),
     "down": Action("stop the hosts and keep their files", _down),
@@ -246,6 +252,10 @@ def run(arguments: argparse.Namespace) -> int:
     state = State(name, (arguments.state or statedir.state(name)).absolute())
     advice.select(Selection(name, arguments.state, None).for_advice(state.root, is_bare=True))
     layout.refuse_foreign(state)
+    action, code = ACTIONS[arguments.action], 0
     if arguments.action not in ("down", "clean"):
         started.refuse_other_version(state, "hardway bare")
-    return ACTIONS[arguments.action].run(state, arguments)
+    if action.change is not None:
+        with state.lock():
+            code = action.change(state, arguments)
+    return code if code or action.use is None else action.use(state, arguments)

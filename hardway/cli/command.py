@@ -22,6 +22,9 @@ class Command:
     A command that works on a cluster has one handler each for local clusters, remote machines and bare hosts,
     and is refused where the handler is missing. A command that needs no cluster sets `alone` instead. If that
     depends on the arguments, `is_alone` decides.
+
+    A command that works on a cluster holds the cluster's lock, unless it is declared as `reads` or as
+    `concurrent`. `dispatch` takes the lock, and then calls `check` and the handler.
     """
 
     name: str
@@ -35,6 +38,10 @@ class Command:
     reads: bool | tuple[str, ...] = (
         False  # True if it is read-only and so needs no root, or a tuple of its read-only actions
     )
+    # True if the call may run while another command changes the cluster. If one of its steps needs the lock,
+    # it uses `Context.locked`.
+    concurrent: Callable[[argparse.Namespace], bool] = lambda arguments: False
+    check: Callable[[Context], None] | None = None  # raises an error to refuse the call, and changes nothing
     outside: bool = False  # in rootless mode, it runs outside the cluster's namespaces
     portable: bool = False  # its `alone` handler also works on systems other than Linux
     creates: bool = False  # it may create a cluster, sized by --controllers and --workers
@@ -51,6 +58,10 @@ class Command:
     def only_reads(self, arguments: argparse.Namespace) -> bool:
         """Return True if the command does not modify the cluster when run with these arguments."""
         return self.reads if isinstance(self.reads, bool) else arguments.action in self.reads
+
+    def holds_lock(self, arguments: argparse.Namespace) -> bool:
+        """Return True if the command needs the cluster's lock from its start to its end."""
+        return not self.only_reads(arguments) and not self.concurrent(arguments)
 
     def load(self) -> None:
         """Import the modules that define this command's handlers."""

@@ -7,7 +7,7 @@ import contextlib
 import os
 import re
 import shlex
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -42,6 +42,7 @@ class Context:
     notes: tuple[str, ...] = ()  # explain how this machine makes the cluster differ from its topology
     closed: str = ""  # why egress is disabled although the topology enables it
     chooser: Chooser = access_to
+    reread: Callable[[Context], Context] = lambda context: context  # returns the cluster as it is now
 
     @property
     def admin_kubeconfig(self) -> Path:
@@ -84,9 +85,11 @@ class Context:
         words += ["--state", str(arguments.state)] if arguments.state else []
         return _CALL.sub(lambda match: f"{shlex.join(['hardway', *words])} ", text)
 
-    def lock(self) -> contextlib.AbstractContextManager[object]:
-        """Return the lock that lets only one command modify the cluster at a time.
+    @contextlib.contextmanager
+    def locked(self, purpose: str = "") -> Iterator[Context]:
+        """Lock the cluster, and yield a context with its current hosts. Raises Busy.
 
-        Raises Busy if another command holds it.
+        This is for the steps of a `concurrent` command. Any other command already holds the lock.
         """
-        return hostkinds.lock(self.topology, self.state)
+        with hostkinds.lock(self.topology, self.state, purpose):
+            yield self.reread(self)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+from collections.abc import Iterator
 
 from deploy.bringup.plan import Plan
-from deploy.system import rootless
 from hardway.cli import hosts
 from hardway.cli.context import Context
 from hardway.develop import debug as debugging
@@ -39,10 +39,15 @@ def restart(context: Context) -> int:
     if not arguments.watch:
         work.run()
         return 0
-    rootless.exit_with_caller()
     with contextlib.suppress(KeyboardInterrupt):
-        work.watch()
+        work.watch(lambda: _locked_plan(context))
     return 0
+
+
+@contextlib.contextmanager
+def _locked_plan(context: Context) -> Iterator[Plan]:
+    with context.locked() as current:
+        yield Plan(current.topology, current.state)
 
 
 def _restart_installed(context: Context) -> int:
@@ -74,6 +79,5 @@ def debug(context: Context) -> int:
         if not arguments.debugpy or not 0 < arguments.port < 65536:
             raise ValueError("--port: requires --debugpy, and must be from 1 to 65535")
         port = arguments.port
-    rootless.exit_with_caller()
     host = context.host() if arguments.host else None
     return debugging.run(Plan(context.topology, context.state), arguments.unit, host, port)

@@ -13,6 +13,7 @@ from deploy.bringup import down, grace, nfs
 from deploy.machines import facts, roster, up
 from deploy.machines import grace as machine_grace
 from deploy.machines.ssh import each
+from deploy.plan import folder
 from deploy.topology import Host, origin
 from hardway.chaos import commands as chaos
 from hardway.cli.context import Context
@@ -41,18 +42,26 @@ def stop(context: Context) -> int:
 
 def _stop(context: Context, limit: float | None, *, at_once: bool = False) -> int:
     chaos.before_down(context.topology, context.state, context.arguments)
-    with context.lock():
-        stopped = down.stop(
-            context.state, context.topology, limit=limit, say=partial(print, flush=True), at_once=at_once
-        )
+    stopped = down.stop(
+        context.state, context.topology, limit=limit, say=partial(print, flush=True), at_once=at_once
+    )
     for name in stopped.leftovers:
         print(f"could not remove cgroup {name}", file=sys.stderr)
     print(f"stopped {len(stopped.hosts)} hosts" if stopped.hosts else "the cluster was already down")
     return 1 if stopped.leftovers else 0
 
 
+def check_removable(context: Context) -> None:
+    """Raise ValueError if `clean` would stop the cluster, but then refuse to delete its files."""
+    state = context.state
+    if not context.topology.on_machines:
+        down.refuse_foreign(state)
+    if not state.run.exists():
+        state.refuse_running()
+    folder.check_empty(state.root)
+
+
 def clean(context: Context) -> int:
-    down.refuse_foreign(context.state)
     # Pods need their grace period only if they can write to a folder that outlives the cluster.
     has_writable_share = any(share.writable for share in context.topology.shares)
     has_lasting_data = has_writable_share or nfs.clients(context.state, context.topology.nodes)
@@ -64,11 +73,7 @@ def clean(context: Context) -> int:
 def remove_state(context: Context) -> None:
     """Delete the files of a stopped local cluster, and remove its context from the user's kubeconfig."""
     forget_context(context)
-    with context.lock():
-        try:
-            print(down.clean(context.state))
-        finally:
-            context.state.forget()
+    print(down.clean(context.state))
 
 
 def _abandoned_machines(context: Context) -> list[Host]:
@@ -89,14 +94,13 @@ def down_on_machines(context: Context, word: str = "stop") -> int:
     for host in given_up:
         print(f"{host.name}: skipped, because it is unreachable and no longer in the topology")
     chaos.before_down(context.topology, context.state, context.arguments)
-    with context.lock():
-        if word == "stop":
-            workers = [host for host in context.topology.by_role("worker") if host not in given_up]
-            machine_grace.stop_pods(context.state, workers, context.arguments.grace_period, print)
-        for role in ("worker", "balancer", "controller"):
-            hosts = [host for host in context.topology.by_role(role) if host not in given_up]
-            stopped = each(hosts, lambda host: up.take_down(host, context.state, word))
-            others += [host.name for host, done in zip(hosts, stopped, strict=True) if not done]
+    if word == "stop":
+        workers = [host for host in context.topology.by_role("worker") if host not in given_up]
+        machine_grace.stop_pods(context.state, workers, context.arguments.grace_period, print)
+    for role in ("worker", "balancer", "controller"):
+        hosts = [host for host in context.topology.by_role(role) if host not in given_up]
+        stopped = each(hosts, lambda host: up.take_down(host, context.state, word))
+        others += [host.name for host, done in zip(hosts, stopped, strict=True) if not done]
     for name in others:
         print(f"{name}: skipped, because {facts.IN_ANOTHER_CLUSTER}")
     print(f"stopped {len(context.topology.hosts) - len(others) - len(given_up)} hosts")

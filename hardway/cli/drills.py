@@ -12,9 +12,7 @@ from dataclasses import replace
 from typing import Any
 
 from apimachinery.columns import table
-from componentbase import interrupts
 from deploy import ROOT
-from deploy.system import rootless
 from hardway.cli import confirmation, output
 from hardway.cli.context import Context
 from hardway.drills import catalogue, engine, needs
@@ -169,29 +167,27 @@ def _start(context: Context) -> int:
     records, is_secret = Records(context.state), context.arguments.random
     drill = _pick_random(context) if is_secret else catalogue.find(context.arguments.drill)
     engine.refuse_unfit(context.topology, context.state, drill)
-    with context.lock():
-        if last := records.current():
-            if last.is_planted and last.result == TRIED:
-                raise DrillError(
-                    "another drill is running; repair the cluster, or stop the drill with `hardway "
-                    "drill reset`"
-                )
-            _heal(context)
-        run, risk = engine.prepare(context.topology, context.state, drill)
-        if risk:
-            _ask(context, risk)
-        current = Current(drill.name, run.executor.namespace, run.executor.worker, is_secret)
-        print("Breaking the cluster. This can take a minute.\n", flush=True)
-        records.begin(current, drill, run.remember())
-        try:
-            run.plant()
-            run.await_symptom()
-        except DrillError as error:
+    if last := records.current():
+        if last.is_planted and last.result == TRIED:
             raise DrillError(
-                f"{error}\nThe drill did not start completely; run `hardway drill reset` to stop it"
-            ) from None
-        current.is_planted = True
-        records.save(current)
+                "another drill is running; repair the cluster, or stop the drill with `hardway drill reset`"
+            )
+        _heal(context)
+    run, risk = engine.prepare(context.topology, context.state, drill)
+    if risk:
+        _ask(context, risk)
+    current = Current(drill.name, run.executor.namespace, run.executor.worker, is_secret)
+    print("Breaking the cluster. This can take a minute.\n", flush=True)
+    records.begin(current, drill, run.remember())
+    try:
+        run.plant()
+        run.await_symptom()
+    except DrillError as error:
+        raise DrillError(
+            f"{error}\nThe drill did not start completely; run `hardway drill reset` to stop it"
+        ) from None
+    current.is_planted = True
+    records.save(current)
     return _show(context)
 
 
@@ -224,8 +220,7 @@ def _reset(context: Context) -> int:
     if Records(context.state).current() is None:
         print("No drill is running.")
         return 0
-    with context.lock():
-        _heal(context)
+    _heal(context)
     print("The cluster is healthy.")
     return 0
 
@@ -235,12 +230,10 @@ def _reset(context: Context) -> int:
 
 @contextlib.contextmanager
 def _changing(context: Context) -> Iterator[tuple[Current, engine.Run]]:
-    """Yield the running drill while holding the cluster lock, and save the drill's record afterwards."""
-    _running(context)  # report "no drill" in preference to a lock error
-    with context.lock():
-        current, run = _running(context)
-        yield current, run
-        Records(context.state).save(current)
+    """Yield the running drill, and save its record afterwards. The caller holds the cluster's lock."""
+    current, run = _running(context)
+    yield current, run
+    Records(context.state).save(current)
 
 
 def _hint(context: Context) -> int:
@@ -282,7 +275,7 @@ def _check(context: Context) -> int:
         result = run.await_repair(context.arguments.wait)
     # Meanwhile, the user may have run `hint`, `solve`, `reset` or `start` in another terminal.
     name = current.name
-    with _changing(context) as (current, _):
+    with context.locked(), _changing(context) as (current, _):
         if current.name != name:
             raise DrillError("another drill was started in the meantime")
         if not result.unmet and current.result == TRIED:
@@ -337,9 +330,7 @@ ACTIONS: Mapping[str, Callable[[Context], int]] = {
 
 
 def drill(context: Context) -> int:
-    rootless.exit_with_caller()
     try:
-        with interrupts.on_stop_signals():
-            return ACTIONS[context.arguments.action](context)
+        return ACTIONS[context.arguments.action](context)
     except DrillError as error:
         raise DrillError(context.for_this_cluster(str(error))) from None

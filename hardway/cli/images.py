@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Callable
+import contextlib
+import time
+from collections.abc import Callable, Iterator
 
 from apimachinery.columns import table
 from deploy.access.api import APIError, Unreachable
@@ -13,9 +15,16 @@ from deploy.images.errors import LoadError
 from deploy.images.load import Loader
 from deploy.inventory import unusedimages
 from deploy.inventory.unusedimages import Selection
+from deploy.plan.lock import Busy
+from deploy.system import rootless
 from hardway.cli import confirmation, output
 from hardway.cli.context import Context
 from hardway.status.images import megabytes
+
+LOADING = "loading images"  # the purpose with which `load` holds the cluster's lock
+BUSY_TIMEOUT = 60.0  # seconds to wait for a command other than `load`, such as `up`
+QUEUE_TIMEOUT = 3600.0  # seconds to wait for other loads
+POLL = 0.1
 
 
 def load_options(parser: argparse.ArgumentParser) -> None:
@@ -67,22 +76,64 @@ def load(context: Context) -> int:
     _check(context.arguments)
     if context.arguments.action == "list":
         return _list(context)
-    nodes = image_receivers(context.topology, context.state)
-    only, reached = set(context.arguments.nodes), {node.host for node in nodes.reached}
-    known = reached | {host.name for host in context.topology.nodes}  # a machine may have joined by itself
-    if unknown := only - known:
-        raise LoadError(
-            f"--nodes: there is no node {min(unknown)!r}; the nodes are {', '.join(sorted(known))}"
-        )
+    only, nodes = set(context.arguments.nodes), _receivers(context)
+
+    @contextlib.contextmanager
+    def turn() -> Iterator[cleanup.Workers]:
+        nonlocal nodes
+        with _locked(context) as current:
+            nodes = _receivers(current)
+            yield _workers(current, nodes)
+
     if context.arguments.action == "prune":
-        code = _prune(context, _workers(context, nodes))
+        code = _prune(context, turn)
     else:
-        loader = Loader(context.state.images, _workers(context, nodes), only=only)
+        loader = Loader(context.state.images, _workers(context, nodes), only=only, turn=turn)
         code = loader.run_command(context.arguments, any_tag=context.topology.substitute_any_tag)
     action = "removes the copies" if context.arguments.action else "loads the images"
-    for absent in () if only and only <= reached else nodes.absent:
+    for absent in () if only and only <= {node.host for node in nodes.reached} else nodes.absent:
         print(absent, f"`{nodes.start_command}` {action} there")
     return code
+
+
+def _receivers(context: Context) -> ImageReceivers:
+    """Find the nodes that can import images. Raises ValueError if `--nodes` names an unknown node."""
+    nodes = image_receivers(context.topology, context.state)
+    # A machine may have joined by itself.
+    known = {node.host for node in nodes.reached} | {host.name for host in context.topology.nodes}
+    if unknown := set(context.arguments.nodes) - known:
+        raise ValueError(
+            f"--nodes: there is no node {min(unknown)!r}; the nodes are {', '.join(sorted(known))}"
+        )
+    return nodes
+
+
+@contextlib.contextmanager
+def _locked(context: Context) -> Iterator[Context]:
+    """Wait for the cluster's lock, because a refusal would waste the image that was read. Raises Busy."""
+    if rootless.wanted() and not context.topology.on_machines:
+        # The lock is inside the cluster's namespaces. It is not needed, since these nodes get no copies.
+        yield context.reread(context)
+        return
+    began, has_waited = time.monotonic(), False
+    with contextlib.ExitStack() as held:
+        while True:
+            try:
+                current = held.enter_context(context.locked(LOADING))
+                break
+            except Busy as busy:
+                if time.monotonic() - began >= (QUEUE_TIMEOUT if busy.purpose == LOADING else BUSY_TIMEOUT):
+                    raise
+                if not has_waited:
+                    print(
+                        "waiting for another load to finish"
+                        if busy.purpose == LOADING
+                        else f"waiting: {busy}",
+                        flush=True,
+                    )
+            has_waited = True
+            time.sleep(POLL)
+        yield current
 
 
 def free_replaced(context: Context, warn: Callable[[str], None], *, builds: bool = True) -> None:
@@ -119,7 +170,7 @@ def _check(arguments: argparse.Namespace) -> None:
         arguments.refuse(f"--{arguments.action} does not take --as, --nodes, --base, --to or --command")
 
 
-def _prune(context: Context, workers: cleanup.Workers) -> int:
+def _prune(context: Context, turn: Callable[[], contextlib.AbstractContextManager[cleanup.Workers]]) -> int:
     """List the unused images, and delete them once the user has confirmed. Raises LoadError."""
     listed = _unused(context)
     if not listed.chosen:
@@ -132,14 +183,15 @@ def _prune(context: Context, workers: cleanup.Workers) -> int:
     print(table(("UNUSED IMAGE", "ORIGIN", "SIZE"), rows))
     print(f"Deleting these images frees {megabytes(listed.size())}, and their copies on the workers.")
     confirmation.require(context.arguments, "Delete them?", "nothing was deleted")
-    now = _unused(context)  # an image may have been tagged or deployed while the command was waiting
-    confirmed = Selection(
-        [each for each in now.chosen if each in listed.chosen],
-        [*now.others, *(each for each in now.chosen if each not in listed.chosen)],
-    )
     from deploy.inventory import pruning  # its HTTP client would delay every `load` and `up`
 
-    return pruning.delete(confirmed, context.state.images, workers, print)
+    with turn() as workers:
+        now = _unused(context.reread(context))  # an image may have been tagged or deployed in the meantime
+        confirmed = Selection(
+            [each for each in now.chosen if each in listed.chosen],
+            [*now.others, *(each for each in now.chosen if each not in listed.chosen)],
+        )
+        return pruning.delete(confirmed, context.state.images, workers, print)
 
 
 def _unused(context: Context) -> Selection:

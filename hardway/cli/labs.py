@@ -46,6 +46,12 @@ def starts_hosts(arguments: argparse.Namespace) -> bool:
     return arguments.action not in ("check", "folder", "list")
 
 
+def runs_commands(arguments: argparse.Namespace) -> bool:
+    """Return True if this call changes no host itself. It may run the `hardway` commands of the labs."""
+    action = arguments.action
+    return action in ("check", "folder", "run") or labs.lab_without_hosts(action) is not None
+
+
 def without_cluster(arguments: argparse.Namespace) -> int:
     _refuse_output(arguments)
     if onehour.is_named(arguments):

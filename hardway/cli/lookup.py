@@ -18,9 +18,10 @@ from deploy.plan.folder import has_cluster
 from deploy.plan.state import State
 from deploy.system import rootless
 from deploy.topology import Topology
+from deploy.topology.origin import APPLIED
 from hardway.cli import output
 from hardway.cli.command import Command
-from hardway.cli.context import use_draft
+from hardway.cli.context import Context, use_draft
 from hardway.labs import ownstate
 
 
@@ -53,7 +54,8 @@ def _wanted_file(
 def locate(command: Command, arguments: argparse.Namespace) -> tuple[Topology, State]:
     """Return the topology and state of the command's cluster, and acquire the privileges needed to use it.
 
-    Sets `arguments.topology` to the topology file. Raises TopologyError, Denied or OSError.
+    Sets `arguments.topology` to the topology file, and `arguments.read_from` for `is_outdated`. Raises
+    TopologyError, Denied or OSError.
     """
     given = None if arguments.topology is None else Path(arguments.topology)
     chosen = Selection(arguments.name, arguments.state, given, output.warn)
@@ -61,6 +63,7 @@ def locate(command: Command, arguments: argparse.Namespace) -> tuple[Topology, S
     root = State(topology.DEFAULT_NAME, folder).root
     privileges.settle(root, command.name, reads=command.only_reads(arguments))
     advice.select(chosen.for_advice(root, is_bare=layout.has_bare_hosts(root)))
+    arguments.read_from = _versions(root)
     if given is None and command.bare is not None and layout.has_bare_hosts(root):
         name = arguments.name or applied.certified_name(root) or layout.DEFAULT_NAME
         return _bare_hosts(command, State(name, root))
@@ -77,6 +80,22 @@ def locate(command: Command, arguments: argparse.Namespace) -> tuple[Topology, S
     state = State(loaded.name, folder)
     selection.provide_kubeconfig(loaded, state)
     return _for_the_labs(command, loaded, root), state
+
+
+def _versions(root: Path) -> list[bytes | None]:
+    """Return the content of the files from which a cluster's hosts are read, or None for a missing file."""
+    found: list[bytes | None] = []
+    for name in (APPLIED, clusters.KEPT, "pki/ca.pem"):
+        try:
+            found.append((root / name).read_bytes())
+        except OSError:
+            found.append(None)
+    return found
+
+
+def is_outdated(context: Context) -> bool:
+    """Return True if another command has changed, created or removed the cluster since `locate`."""
+    return bool(context.arguments.read_from != _versions(context.state.root))
 
 
 def _for_the_labs(command: Command, loaded: Topology, root: Path) -> Topology:

@@ -41,16 +41,15 @@ def bundle(context: Context) -> int:
     for path in paths.values():
         BUNDLE.check(path)
     record = context.recorder()
-    with context.lock():
-        folder.claim(context.state.root, machines=True)
-        record()
-        packing = Packing(context.topology, context.state, Reporter())
-        to.mkdir(mode=0o700, parents=True, exist_ok=True)
-        for host, path in paths.items():
-            name = path.stem
-            with BUNDLE.replacing(path) as file:
-                packing.package(host).write(file, f"{name}/")
-            print(f"{path}\n    on {host.name}: tar -xf {path.name} && sudo python3 {name}/install.py")
+    folder.claim(context.state.root, machines=True)
+    record()
+    packing = Packing(context.topology, context.state, Reporter())
+    to.mkdir(mode=0o700, parents=True, exist_ok=True)
+    for host, path in paths.items():
+        name = path.stem
+        with BUNDLE.replacing(path) as file:
+            packing.package(host).write(file, f"{name}/")
+        print(f"{path}\n    on {host.name}: tar -xf {path.name} && sudo python3 {name}/install.py")
     return 0
 
 
@@ -65,11 +64,10 @@ def reboot_options(parser: argparse.ArgumentParser) -> None:
 def reboot(context: Context) -> int:
     """Reboot a machine, and wait until it is healthy again."""
     report = Reporter()
-    with context.lock():
-        api = Api.from_kubeconfig(context.admin_kubeconfig)
-        missed = Reboot(
-            context.host(), api, report, context.arguments.timeout, draining.chosen(context.arguments)
-        ).run()
+    api = Api.from_kubeconfig(context.admin_kubeconfig)
+    missed = Reboot(
+        context.host(), api, report, context.arguments.timeout, draining.chosen(context.arguments)
+    ).run()
     if missed:
         report.missed(missed)
     return 1 if missed else 0
@@ -85,13 +83,12 @@ def undo_options(parser: argparse.ArgumentParser) -> None:
 def undo(context: Context) -> int:
     """Roll a machine back to its state before the last change that `hardway up` made."""
     host, report = context.host(), Reporter()
-    with context.lock():
-        code, _ = Remote(host).run(
-            f"python3 - undo --timeout {context.arguments.timeout}",
-            give=scripts.inlined(scripts.INSTALL),
-            on_line=lambda line: report.step(f"{host.name}: {line}"),
-            may_fail=(1,),
-        )
+    code, _ = Remote(host).run(
+        f"python3 - undo --timeout {context.arguments.timeout}",
+        give=scripts.inlined(scripts.INSTALL),
+        on_line=lambda line: report.step(f"{host.name}: {line}"),
+        may_fail=(1,),
+    )
     return code
 
 

@@ -111,7 +111,6 @@ def _release(text: str) -> str:
 
 def up(context: Context) -> int:
     """Start a local cluster. If it was built in the labs, keep the reader's work so they can continue."""
-    _check_passed_on(context)
     root = context.state.root
     if ownstate.is_half_built(root):
         _start_lab_hosts(context)
@@ -138,7 +137,7 @@ def _are_ready_again(api: Api, expected: recovery.Expected, report: Reporter) ->
     return workloads.report(api, expected, report.step)
 
 
-def _check_passed_on(context: Context) -> None:
+def check_passed_on(context: Context) -> None:
     """Raise TopologyError, with the file and the line, if our daemons do not know a field or a flag."""
     try:
         passedon.check(context.topology)
@@ -159,7 +158,7 @@ def _bring_up(context: Context) -> int:
     _provide_pages(report)
     plan, follows_progress = Plan(context.topology, context.state), not context.arguments.timeout
     bring_up = BringUp(plan, report, timeout, follows_progress, draining.chosen(context.arguments))
-    with context.lock(), _with_advice(context):
+    with _with_advice(context):
         missed = bring_up.run(context.recorder())
     chaos.resume_watchdog(context.topology, context.state)
     if context.topology.runtime == "embedded":
@@ -290,13 +289,11 @@ def _print_how_to_use(context: Context, report: Reporter, *more: str) -> None:
 
 
 def up_on_machines(context: Context) -> int:
-    _check_passed_on(context)
     report, timeout = Reporter(), context.arguments.timeout or default_timeout(context.topology)
     _provide_pages(report)
-    with context.lock():
-        missed = Up(context.topology, context.state, report, timeout=timeout).run(
-            context.recorder()
-        ) or pursue(_image_goals(context), timeout=timeout, on_reached=lambda goal: report.step(goal.name))
+    missed = Up(context.topology, context.state, report, timeout=timeout).run(context.recorder()) or pursue(
+        _image_goals(context), timeout=timeout, on_reached=lambda goal: report.step(goal.name)
+    )
     if missed:
         report.missed(missed)
         return 1
@@ -351,27 +348,28 @@ def worker(context: Context) -> int:
     if context.arguments.action == "add":
         draft = clusters.Draft(root, document, sizes.with_host(document, "worker", name))
         grown = settlement.settle(use_draft(context.arguments, draft), context.state).topology
-        return up(replace(context, topology=grown))
+        context = replace(context, topology=grown)
+        check_passed_on(context)
+        return up(context)
     # A former worker is already gone from the file, after a manual edit or an interrupted command.
     if name not in former_workers(topology.load(file), context.state):
         document = sizes.without_worker(document, name)
     topology.parse(document)  # if a host port or a share names the worker, refuse before the drain
-    with context.lock():
-        api = Api.from_kubeconfig(context.admin_kubeconfig)
-        control = Plan(context.topology, context.state).control
-        running = [host for host in context.topology.hosts if host.name == name and control(host).is_up()]
-        removal = _planned(context, api, name, report, is_up=bool(running))
-        if context.arguments.dry_run:
-            return 0
-        with _drained(context, api, removal, report, is_up=bool(running)):
-            # Only DaemonSet pods are left.
-            down.stop_pods(context.state, context.topology, running, None, report.step)
-            drain.stop_host(context.state, name)
-            changed = _resized(context, document)
-            applied.remove_host(root, name)
-            updates.update_hosts(changed.topology, context.state, changed.topology.hosts)
-            context.state.host(name).mkdir(exist_ok=True)  # a worker that never started may still have a Node
-            FormerWorkers(changed.topology, context.state, report.step).after_the_start(api)
+    api = Api.from_kubeconfig(context.admin_kubeconfig)
+    control = Plan(context.topology, context.state).control
+    running = [host for host in context.topology.hosts if host.name == name and control(host).is_up()]
+    removal = _planned(context, api, name, report, is_up=bool(running))
+    if context.arguments.dry_run:
+        return 0
+    with _drained(context, api, removal, report, is_up=bool(running)):
+        # Only DaemonSet pods are left.
+        down.stop_pods(context.state, context.topology, running, None, report.step)
+        drain.stop_host(context.state, name)
+        changed = _resized(context, document)
+        applied.remove_host(root, name)
+        updates.update_hosts(changed.topology, context.state, changed.topology.hosts)
+        context.state.host(name).mkdir(exist_ok=True)  # a worker that never started may still have a Node
+        FormerWorkers(changed.topology, context.state, report.step).after_the_start(api)
     report.step(f"{name} has stopped")
     return 0
 
@@ -418,17 +416,16 @@ def worker_on_machines(context: Context) -> int:
     host = context.topology.host(name) if listed else roster.joined(context.topology, api, name)
     if host.role != "worker":
         raise ValueError(f"{host.name} is not a worker")
-    with context.lock():
-        # Check that it is reachable, because a kubelet left behind would register again.
-        Remote(host).run("true")
-        removal = _planned(context, api, host.name, report, is_up=True)
-        if context.arguments.dry_run:
-            return 0
-        with _drained(context, api, removal, report, is_up=True):
-            found = objects.from_api(api)
-            ask(host, "remove")
-            drain.forget(api, host.name)
-            applied.remove_host(context.state.root, host.name)
+    # Check that it is reachable, because a kubelet left behind would register again.
+    Remote(host).run("true")
+    removal = _planned(context, api, host.name, report, is_up=True)
+    if context.arguments.dry_run:
+        return 0
+    with _drained(context, api, removal, report, is_up=True):
+        found = objects.from_api(api)
+        ask(host, "remove")
+        drain.forget(api, host.name)
+        applied.remove_host(context.state.root, host.name)
     for volume in Inventory.of(context.topology, context.state, found).volumes:
         if volume.path and volume.host == host.name:
             report.step(f"warning: {volume.title}: its data stays in {volume.path} on {host.name}")

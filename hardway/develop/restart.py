@@ -12,7 +12,8 @@ import signal
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from deploy import ROOT
@@ -23,7 +24,7 @@ from deploy.access.goals import Reporter
 from deploy.bringup.plan import Plan
 from deploy.images.nodes import Silent
 from deploy.images.python import PackingError
-from deploy.plan.state import Busy
+from deploy.plan.lock import Busy
 from deploy.system import sources
 from deploy.topology import Host
 from hardway.develop import schema
@@ -106,7 +107,7 @@ class Restart:
             raise ValueError("the cluster is not up")
         if self.stop_signal != signal.SIGTERM:
             raise ValueError(f"--signal: {name} runs in pods, so the kubelet chooses the signal")
-        with self.plan.state.lock(), contextlib.closing(PodRestart(self.plan, name)) as restart:
+        with contextlib.closing(PodRestart(self.plan, name)) as restart:
             try:
                 restart.deliver_image()
                 report.step("built an image from the code on disk, and loaded it on the nodes")
@@ -115,13 +116,17 @@ class Restart:
             except (PackingError, Silent) as error:
                 raise ValueError(f"the image of {name}: {error}") from error
 
-    def watch(self) -> None:
-        """Restart the daemon now, and again whenever its source changes. After a failure, keep watching."""
+    def watch(self, locked: Callable[[], AbstractContextManager[Plan]]) -> None:
+        """Restart the daemon now, and again whenever its source changes. After a failure, keep watching.
+
+        `locked` locks the cluster for one restart, and yields the plan with its current hosts.
+        """
         package, root = self._sources()
         snapshot = sources.take_snapshot(root)
         while True:
             try:
-                self.run()
+                with locked() as plan:
+                    replace(self, plan=plan).run()
             except FAILURES as error:
                 print(error, *getattr(error, "__notes__", ()), sep="\n", file=sys.stderr, flush=True)
             print(f"Watching the code of {self.name}. Press Ctrl-C to stop.", flush=True)

@@ -9,7 +9,6 @@ import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
-from componentbase import interrupts
 from deploy.access.goals import Reporter
 from deploy.bringup import applied, imagegoals
 from deploy.bringup.plan import Plan
@@ -117,11 +116,10 @@ def prepare(topology: Topology, state: State, lab: Lab, topology_file: Path | No
     if steps.before(built):
         _refuse_taken_address(topology, state)
     report = Reporter()
-    with state.lock():
-        if topology_file is not None:
-            state.make()
-            applied.Snapshot.of(topology_file).record(state.root)
-        missed = Prepare(Plan(topology, state, steps.before(built)), report, PREPARE_TIMEOUT).run()
+    if topology_file is not None:
+        state.make()
+        applied.Snapshot.of(topology_file).record(state.root)
+    missed = Prepare(Plan(topology, state, steps.before(built)), report, PREPARE_TIMEOUT).run()
     if missed:
         report.missed(missed)
         return 1
@@ -158,14 +156,13 @@ def start_hosts(topology: Topology, state: State) -> int:
     """Start the hosts that are down, with the services that the reader has enabled; return the exit code."""
     ownstate.refuse_change(state.root)
     _refuse_taken_address(topology, state)
-    with state.lock():
-        state.make()
-        # The reader adds and removes these hosts by hand, so only the reader's topology file should list
-        # them.
-        applied.forget(state.root)
-        plan = Plan(topology, state, steps=())
-        with imagegoals.building(plan) as images:
-            Prepare(plan, Reporter(), PREPARE_TIMEOUT).start_bare(images)
+    state.make()
+    # The reader adds and removes these hosts by hand, so only the reader's topology file should list
+    # them.
+    applied.forget(state.root)
+    plan = Plan(topology, state, steps=())
+    with imagegoals.building(plan) as images:
+        Prepare(plan, Reporter(), PREPARE_TIMEOUT).start_bare(images)
     return 0
 
 
@@ -177,10 +174,12 @@ def run_labs(
     if on_hosts:
         ownstate.refuse_change(state.root)
         first = on_hosts[0]
-        if _labs_built_before(first) > 2 and prepare(topology, state, first, topology_file) != 0:
-            return 1
+        if _labs_built_before(first) > 2:
+            with state.lock():  # only for this step, because the labs' own commands need it
+                if prepare(topology, state, first, topology_file) != 0:
+                    return 1
     terminal = executor.Terminal(topology_file, topology, state, patience=patience)
-    with interrupts.on_stop_signals(), contextlib.closing(terminal):
+    with contextlib.closing(terminal):
         records = executor.execute(
             terminal, labs, lambda lab: check.after_run(Plan(topology, state), lab, topology_file)
         )
@@ -217,7 +216,6 @@ def run(topology: Topology, state: State, topology_file: Path, given: argparse.N
     if what == "check":
         if chosen.name in BUILDING:
             ownstate.refuse_foreign(state.root)
-        with interrupts.on_stop_signals():
-            lines = check.check_lab(Plan(topology, state), chosen, topology_file, given.patience)
-            return check.report(chosen, lines)
+        lines = check.check_lab(Plan(topology, state), chosen, topology_file, given.patience)
+        return check.report(chosen, lines)
     return prepare(topology, state, chosen, topology_file)

@@ -18,7 +18,6 @@ from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
-from componentbase import interrupts
 from deploy.bringup import applied, down, privileges
 from deploy.plan.state import INIT_SOCKET, State
 from deploy.system import statedir
@@ -270,7 +269,7 @@ def check(state: State, lab: Lab, patience: float = 1.0) -> int:
     if not plan.control(solo.HOST).is_up():
         down = Problem(f"the host {solo.NAME} is not up", "`hardway lab 00` starts it")
         return report(lab, Verdict(marks.step_at(lab, lab.commands[0].line), [down]).lines())
-    with interrupts.on_stop_signals(), contextlib.closing(Terminal(state)) as terminal:
+    with contextlib.closing(Terminal(state)) as terminal:
         examine = partial(commands.examine, terminal, host=solo.NAME)
         verdict = Check(state, lab, partial(_running, plan.root(solo.HOST)), examine, patience).verdict()
     return report(lab, verdict.lines() if verdict else [])
@@ -298,7 +297,7 @@ def run(lab: Lab, patience: float) -> int:
     This uses a temporary state folder, because the reader may be in the middle of the same lab.
     """
     _become_root()
-    with tempfile.TemporaryDirectory(prefix="hardway-") as folder, interrupts.on_stop_signals():
+    with tempfile.TemporaryDirectory(prefix="hardway-") as folder:
         state = State(solo.CLUSTER, Path(folder, solo.CLUSTER))
         try:
             with contextlib.closing(Terminal(state, patience)) as terminal:
@@ -307,6 +306,5 @@ def run(lab: Lab, patience: float) -> int:
         finally:
             with state.lock():
                 down.stop(state, solo.TOPOLOGY)
-                state.forget()
     print("\n" + executor.summary(records))
     return 1 if records[0].faults else 0

@@ -27,7 +27,8 @@ from deploy.machines import addonfolders, environment, grace, lock, nodeports, p
 from deploy.machines.reboot import Reboot
 from deploy.machines.ssh import FAILED, MachineError
 from deploy.plan import folder
-from deploy.plan.state import Busy, State
+from deploy.plan.lock import Busy
+from deploy.plan.state import State
 from deploy.plan.units import ADDONS
 from deploy.topology import Topology
 from tests.deploy.bringup.livecluster import NODES, LiveCluster

@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from deploy.plan import state as state_module
-from deploy.plan.state import Busy, State
+from deploy.plan.lock import Busy
+from deploy.plan.state import State
 
 pytestmark = pytest.mark.usefixtures("run_folder")
 
@@ -50,13 +51,13 @@ def test_clusters_do_not_block_each_other() -> None:
         pass
 
 
-def test_the_lock_holds_after_its_file_was_removed() -> None:
+def test_the_lock_outlasts_the_runtime_files() -> None:
     state = State("lab", Path("/a"))
-    with state.lock():
+    with state.lock("stopping"):
         state.forget()
-        assert not state.lock_file.exists()
-    with state.lock(), pytest.raises(Busy), state.lock():
-        pass
+        with pytest.raises(Busy) as raised, state.lock():
+            pass
+    assert raised.value.purpose == "stopping"
 
 
 def test_a_lock_leaves_no_file() -> None:
@@ -65,14 +66,14 @@ def test_a_lock_leaves_no_file() -> None:
         with pytest.raises(Busy), state.lock():
             pass
         assert state.lock_file.exists()
-    assert list(state_module.RUN.iterdir()) == []
+    assert not state_module.RUN.exists()
 
 
 def test_a_holder_leaves_the_file_of_its_successor() -> None:
     state = State("lab", Path("/a"))
     with contextlib.ExitStack() as first:
         first.enter_context(state.lock())
-        state.forget()
+        state.lock_file.unlink()
         with state.lock():
             first.close()
             with pytest.raises(Busy), state.lock():
@@ -89,7 +90,8 @@ def test_the_lock_is_taken_while_another_cluster_goes_down(
     def mkdir_and_lose_it(path: Path, mode: int) -> None:
         mkdir(path, mode)
         if others:
-            others.pop().forget()
+            with others.pop().lock():
+                pass
 
     monkeypatch.setattr(os, "mkdir", mkdir_and_lose_it)
     with state.lock():

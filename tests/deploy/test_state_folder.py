@@ -11,7 +11,8 @@ import pytest
 from componentbase import mountinfo
 from deploy import TOPOLOGY_HEADER
 from deploy.plan import folder
-from deploy.plan.state import Busy, State
+from deploy.plan.lock import Busy
+from deploy.plan.state import State
 
 pytestmark = pytest.mark.usefixtures("run_folder")
 

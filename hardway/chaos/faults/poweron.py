@@ -6,7 +6,9 @@ labs starts as with `hardway lab hosts`, because `up` would overwrite the files 
 
 from __future__ import annotations
 
+import contextlib
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 from deploy.access.goals import Reporter
@@ -14,16 +16,29 @@ from deploy.bringup.barestart import BareStart
 from deploy.bringup.plan import Plan
 from deploy.bringup.start import Start
 from deploy.hosts.edits import Edits
-from deploy.plan.state import Busy
+from deploy.plan.lock import Busy
 from deploy.system import polling
-from hardway.chaos.cluster import Cluster
+from hardway.chaos.cluster import UNDOING_FAULTS, Cluster
+from hardway.chaos.faults import locks
 
 LOCK_TIMEOUT = 60.0
 
 
+@contextlib.contextmanager
+def _turn(cluster: Cluster) -> Iterator[None]:
+    """Hold the cluster's lock, unless its holder is waiting for the faults to be undone. Raises Busy."""
+    with locks.held(cluster, ["power-on"]), contextlib.ExitStack() as held:
+        try:
+            held.enter_context(cluster.state.lock())
+        except Busy as busy:
+            if busy.purpose != UNDOING_FAULTS:
+                raise
+        yield
+
+
 def _start(cluster: Cluster, names: list[str]) -> None:
     plan, report = Plan(cluster.topology, cluster.state), Reporter()
-    with cluster.state.lock():
+    with _turn(cluster):
         down = [host for host in map(cluster.topology.host, names) if not plan.control(host).is_up()]
         if any(Edits(cluster.state.host(host.name)).is_lab_host() for host in down):
             BareStart(Plan(cluster.topology, cluster.state, steps=()), report).fork(down)

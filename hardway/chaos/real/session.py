@@ -11,7 +11,6 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 from componentbase import interrupts
-from deploy.system import rootless
 from hardway.chaos import active
 from hardway.chaos.checks.observed import Remark
 from hardway.chaos.checks.record import Run
@@ -57,7 +56,6 @@ def run(cluster: Cluster, work: Callable[[Session], Awaitable[Run]], *, load: st
         async with RestClient.from_kubeconfig(cluster.kubeconfig, user_agent="hardway-chaos") as client:
             return await work(Session(cluster, client, file))
 
-    rootless.exit_with_caller()
     try:
         return asyncio.run(main(runfiles.begin(cluster, load)))
     except asyncio.CancelledError:

@@ -13,7 +13,6 @@ from deploy.bringup.drain import DrainError
 from deploy.bringup.start import UpError
 from deploy.hosts import started
 from deploy.plan import folder, sizes
-from deploy.plan.state import Busy
 from deploy.system import browserlibs
 from deploy.topology import Topology
 from deploy.topology.origin import APPLIED
@@ -110,8 +109,6 @@ def test_a_failed_up_says_what_is_missing_and_how_to_go_on(user: User, cluster: 
     with pytest.raises(UpError) as raised:
         user.types("up", overlay)
     assert not hasattr(raised.value, "__notes__")
-    with user.hosts.state.lock(), pytest.raises(Busy):
-        user.types("up")
 
 
 def test_a_removed_worker_leaves_the_files_the_hosts_and_the_api(user: User, cluster: LiveCluster) -> None:

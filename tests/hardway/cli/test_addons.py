@@ -129,7 +129,7 @@ def test_data_is_deleted_only_on_request(cluster: Cluster, capsys: pytest.Captur
 @pytest.mark.parametrize(
     ("arguments", "why"),
     [
-        (("add", "absent.yaml"), "No such file or directory: 'absent.yaml'"),
+        (("add", "absent.yaml"), "absent.yaml: No such file or directory"),
         (("add", "EMPTY"), "bad.yaml: it has no objects"),
         (("add", "BROKEN"), "bad.yaml:1: not YAML: "),
         (("add", "BUILT_IN"), "20-cluster-dns is the name of a built-in add-on"),

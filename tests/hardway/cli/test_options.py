@@ -280,16 +280,18 @@ def with_note(error: Exception) -> Exception:
 
 ERRORS = {
     "no keys": (FileNotFoundError(2, "absent", "/s/pki/ca.pem"), 0, 7, "there is no cluster yet"),
-    "another file": (FileNotFoundError(2, "absent", "/s/file"), 1000, 7, "[Errno 2] absent: '/s/file'"),
+    "another file": (FileNotFoundError(2, "absent", "/s/file"), 1000, 7, "/s/file: absent"),
     "closed keys": (
         PermissionError(13, "denied", "/s/pki/ca.pem"),
         1000,
         7,
         "/s/pki/ca.pem: permission denied",
     ),
-    "sudo would not help root": (PermissionError(13, "denied", "/s"), 0, 7, "[Errno 13] denied: '/s'"),
+    "sudo would not help root": (PermissionError(13, "denied", "/s"), 0, 7, "/s: denied"),
     "no file is named": (PermissionError("ask its owner"), 1000, 7, "ask its owner\n"),
     "a note": (with_note(ValueError("wrong")), 0, 7, "wrong\nhow to go on\n"),
+    "deep input": (RecursionError(), 0, 7, "the input is nested too deeply"),
+    "full disk": (RuntimeError("a: Disk quota exceeded"), 0, 7, "the disk is full: a"),
     "Ctrl-C": (KeyboardInterrupt(), 0, 130, "interrupted"),
 }
 

@@ -68,6 +68,7 @@ def test_a_cluster_of_another_version_can_be_stopped(
     code: int,
 ) -> None:
     monkeypatch.setattr(dispatch, "locate", lambda *_: (SMALL, state))
+    monkeypatch.setattr(dispatch, "is_outdated", lambda _: False)
     monkeypatch.setattr(dispatch, "_take_version", lambda _: None)
     monkeypatch.setattr(dispatch.rootless, "wanted", lambda: False)
     monkeypatch.setattr(dispatch.settlement, "settle", lambda topology, _: (topology, (), ""))
@@ -84,7 +85,7 @@ def test_bare_hosts_of_another_version_can_be_stopped(
 ) -> None:
     monkeypatch.setattr(bare, "State", lambda *_: state)
     monkeypatch.setattr(bare.privileges, "ask_sudo", lambda _: None)
-    monkeypatch.setitem(bare.ACTIONS, action, bare.ACTIONS[action]._replace(run=lambda *_: HANDLED))
+    monkeypatch.setitem(bare.ACTIONS, action, bare.ACTIONS[action]._replace(change=lambda *_: HANDLED))
     arguments = commandline.parse(PARSER, ["bare", action])
     if action in ("down", "clean"):
         assert bare.run(arguments) == HANDLED

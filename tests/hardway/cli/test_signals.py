@@ -20,6 +20,7 @@ WAIT_TIMEOUT = 30.0
 PRELUDE = """
 import signal, sys
 from pathlib import Path
+from componentbase import interrupts
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
 signal.signal(signal.SIGHUP, signal.SIG_DFL)  # the tests may run under nohup
@@ -28,7 +29,8 @@ file, state, script = TOPOLOGIES / "lab.yaml", State("lab", Path(sys.argv[1])), 
 LAB = """
 from hardway.labs import command, text
 lab = text.parse(Path("01-example.md"), f"# 01 Example\\n```sh workstation\\n{script}\\n```\\n")
-command.run_labs(load(file), state, [lab], file, 1.0)
+with interrupts.like_ctrl_c():
+    command.run_labs(load(file), state, [lab], file, 1.0)
 """
 DRILL = """
 from argparse import Namespace
@@ -38,7 +40,8 @@ from hardway.cli import drills
 drills.Executor._command = lambda self, script, host: ["sh", "-c", script]
 executor = drills.Executor(load(file), state, "drill", "worker-0")
 drills.ACTIONS["check"] = lambda context: executor.attempt(script, None)
-drills.drill(drills.Context(load(file), state, Namespace(action="check")))
+with interrupts.like_ctrl_c():
+    drills.drill(drills.Context(load(file), state, Namespace(action="check")))
 """
 # The signal comes before the command knows its program.
 SLOW_START = """

@@ -195,7 +195,7 @@ def test_a_watch_restarts_after_each_save_and_survives_a_failure(
 ) -> None:
     plan.hosts["worker-0"].after_start, user = {"failures": 1}, Edits(plan, ["a = 1"])
     with contextlib.redirect_stdout(user), pytest.raises(KeyboardInterrupt):
-        Restart(plan, "kubeproxy").watch()
+        Restart(plan, "kubeproxy").watch(lambda: contextlib.nullcontext(plan))
     assert plan.journal == RESTARTS[:2] * 2
     assert "toy/app.py changed" in user.written and capsys.readouterr().err.count("has exited") == 2
 
@@ -205,7 +205,7 @@ def test_a_watch_refuses_a_unit_whose_code_is_unknown(plan: MemoryPlan) -> None:
     with pytest.raises(
         ValueError, match="--watch: kubeproxy on worker-0 is not running from Hardway's Python sources"
     ):
-        Restart(plan, "kubeproxy").watch()
+        Restart(plan, "kubeproxy").watch(lambda: contextlib.nullcontext(plan))
 
 
 def test_debug_refuses_what_does_not_run_our_sources(plan: MemoryPlan) -> None:

@@ -16,7 +16,8 @@ from deploy.access.api import Api
 from deploy.access.unitstatus import Phase, UnitStatus
 from deploy.hosts.edits import Edits
 from deploy.hosts.files import write_unedited
-from deploy.plan.state import Busy, State
+from deploy.plan.lock import Busy
+from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES
 from hardway.cli import drills
 from hardway.cli.context import Context

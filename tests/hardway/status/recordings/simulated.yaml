@@ -338,6 +338,6 @@
     - {host: router, address: 10.240.0.1, unit: null, state: down, uptime: null, restarts: null, lastExit: host router is not up}
     troubles: []
   errors: ''
-'down: why node/worker-0 -o json': {code: 1, output: '', errors: 'hardway: the API does not respond ([Errno 111] Connection refused). Cause: the cluster is down.
+'down: why node/worker-0 -o json': {code: 1, output: '', errors: 'hardway: the API does not respond (Connection refused). Cause: the cluster is down.
 
     `hardway up` starts it.'}
