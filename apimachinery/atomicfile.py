@@ -1,8 +1,11 @@
 """Replaces a file so that a reader, or a crash, sees the old content or the new one, never a part.
 
-The content goes into a temporary file beside the target, which is synced and then renamed. Without the sync,
-a power loss can leave the new name on an empty file. The folder is synced last, because the rename is a
-change of the folder.
+The content goes into a temporary file beside the target, which is synced and then gets the target's name.
+Without the sync, a power loss can leave the new name on an empty file. The folder is synced last, because the
+new name is a change of the folder.
+
+Until it is complete, the temporary file has no name (O_TMPFILE), so even a killed writer leaves nothing.
+Where the file system lacks that feature, it has a hidden name, which `remove_leftovers` recognises.
 
 All functions block, and raise OSError.
 """
@@ -23,6 +26,7 @@ from apimachinery import strictpath
 PRIVATE = 0o600
 PUBLIC = 0o644
 
+_DESCRIPTORS = "/proc/self/fd"
 _TEMPORARY_NAME = re.compile(r"\.(?P<target>.+)\.[0-9a-f]{8}\.tmp")
 
 
@@ -70,7 +74,10 @@ def replacing(
     # Each writer has a name of its own, so that two at once do not mix their content.
     temporary = path.with_name(f".{path.name}.{os.urandom(4).hex()}.tmp")
     try:
-        descriptor = os.open(temporary, os.O_RDWR | os.O_CREAT | os.O_EXCL, PRIVATE)
+        unnamed = _open_unnamed(path.parent)
+        descriptor = (
+            os.open(temporary, os.O_RDWR | os.O_CREAT | os.O_EXCL, PRIVATE) if unnamed is None else unnamed
+        )
     except OSError as error:
         error.filename = str(path)  # the user knows only this name
         raise
@@ -83,12 +90,37 @@ def replacing(
                 os.utime(descriptor, ns=(modified_ns, modified_ns))
             if durable:
                 os.fsync(descriptor)
-        temporary.replace(path)
+            is_in_place = unnamed is not None and _link(unnamed, path, temporary)
+        if not is_in_place:
+            temporary.replace(path)
     except BaseException:
         temporary.unlink(missing_ok=True)
         raise
     if durable:
         sync_folder_if_possible(path.parent)
+
+
+def _open_unnamed(folder: Path) -> int | None:
+    """Create a file without a name. Returns None if that is not possible, or if it could never get a name."""
+    if not hasattr(os, "O_TMPFILE") or not os.access(_DESCRIPTORS, os.X_OK, effective_ids=True):
+        return None
+    try:
+        return os.open(folder, os.O_RDWR | os.O_TMPFILE, PRIVATE)
+    except OSError:
+        return None  # if the cause is not the missing feature, a named file fails in the same way
+
+
+def _link(descriptor: int, path: Path, temporary: Path) -> bool:
+    """Give an unnamed file the name `path` and return True, or the name `temporary` if `path` exists."""
+    source = f"{_DESCRIPTORS}/{descriptor}"
+    try:
+        os.link(source, path, follow_symlinks=True)
+    except FileExistsError:
+        os.link(source, temporary, follow_symlinks=True)
+        return False
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, str(path)) from None
+    return True
 
 
 def sync_folder(folder: Path) -> None:

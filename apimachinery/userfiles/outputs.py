@@ -7,9 +7,11 @@ fill an empty file, such as one from `mktemp`. Any other file stays, because its
 from __future__ import annotations
 
 import contextlib
+import errno
 import fnmatch
 import os
 import re
+import stat
 import tarfile
 import zlib
 from collections.abc import Callable, Iterator
@@ -49,10 +51,14 @@ class Output:
                 )
 
     def write(self, path: Path, content: bytes) -> None:
-        """Write a report, creating its folder. The path may be a pipe or a terminal. Raises OSError."""
+        """Write a report completely or not at all, creating its folder. Raises OSError.
+
+        A pipe, a terminal, a link, or a file that cannot be replaced is written in place.
+        """
         self.check(path)
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(content)
+        if not _replace(path, content):
+            path.write_bytes(content)
 
     @contextlib.contextmanager
     def replacing(self, path: Path) -> Iterator[BinaryIO]:
@@ -68,6 +74,27 @@ class Output:
         with atomicfile.replacing(target, atomicfile.PRIVATE) as file:
             yield file
             self.check(path)  # another program may have created the file in the meantime
+
+
+def _replace(path: Path, content: bytes) -> bool:
+    """Write a file atomically, with the mode and owner of a plain write. False if that is impossible."""
+    old = path.lstat() if os.path.lexists(path) else None
+    if old and (not stat.S_ISREG(old.st_mode) or old.st_nlink > 1 or not os.access(path, os.W_OK)):
+        return False
+    umask = os.umask(0o077)
+    os.umask(umask)
+    try:
+        with atomicfile.replacing(path, stat.S_IMODE(old.st_mode) if old else 0o666 & ~umask) as file:
+            file.write(content)
+            if old:
+                os.fchown(file.fileno(), old.st_uid, old.st_gid)
+    except OSError as error:
+        # The folder may be read-only, or the file may be another user's or a mount point.
+        if old and error.errno in (errno.EACCES, errno.EPERM, errno.EROFS, errno.EBUSY):
+            return False
+        error.filename = str(path)
+        raise
+    return True
 
 
 def starts_like(pattern: bytes) -> Callable[[BinaryIO], bool]:

@@ -73,7 +73,18 @@ def test_two_writers_do_not_mix_their_content(tmp_path: Path) -> None:
     assert (path.read_bytes(), path.stat().st_mtime) == (b"slow", 7)
 
 
-def test_only_the_leftovers_of_this_file_are_removed(tmp_path: Path) -> None:
+@pytest.mark.parametrize("names", [[], ["key.pem"]], ids=["new", "replaced"])
+def test_an_unfinished_file_has_no_name(tmp_path: Path, names: list[str]) -> None:
+    for name in names:
+        (tmp_path / name).touch()
+    with atomicfile.replacing(tmp_path / "key.pem") as file:
+        file.write(b"key")
+        assert [path.name for path in tmp_path.iterdir()] == names
+    assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {"key.pem": b"key"}
+
+
+def test_only_the_leftovers_of_this_file_are_removed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(os, "O_TMPFILE")
     with atomicfile.replacing(tmp_path / "a[1]"):
         (temporary,) = tmp_path.iterdir()
     others = {"a[1]", ".a[1].notes.tmp", ".a1.0123abcd.tmp"}

@@ -16,6 +16,7 @@ from hardway.simulation.machine.tcp import os_error
 # `patches.py` redirects these functions to this module, so it keeps the originals.
 _open, _close, _fdopen, _write, _truncate = os.open, os.close, os.fdopen, os.write, os.ftruncate
 _replace, _unlink, _open_lmdb = os.replace, os.unlink, lmdb.open
+_UNNAMED = getattr(os, "O_TMPFILE", -1)
 
 
 class Files:
@@ -34,6 +35,8 @@ class Files:
         return os.fsdecode(path).startswith(f"{self.disk.root}/")
 
     def open(self, path: str | Path, flags: int, mode: int = 0o777, **options: Any) -> int:
+        if flags & _UNNAMED == _UNNAMED:  # like some real file systems, the simulated disk lacks this feature
+            raise os_error(errno.ENOTSUP)
         if not self._is_on_disk(path):
             return _open(path, flags, mode, **options)
         if flags & os.O_CREAT and not Path(path).exists():
