@@ -21,7 +21,7 @@ from deploy.topology import Host, Topology
 SAVE = f"""
 {shlex.join(ETCDCTL)} --dial-timeout=4s --command-timeout=6s get --keys-only health >&2 ||
   {{ echo "its etcd member cannot serve reads; see \\`hardway status\\`" >&2; exit 1; }}
-folder=$(mktemp -d) && trap 'rm -rf "$folder"' EXIT
+folder=$(mktemp -d) && trap 'rm -rf "$folder"' EXIT && trap 'exit 1' HUP INT PIPE TERM
 {shlex.join(ETCDCTL)} snapshot save "$folder/db" >&2 && cat "$folder/db"
 """
 ROUNDS = 2  # the first round may coincide with a leader election

@@ -46,12 +46,12 @@ def _save_once(host: Host, inventory: Inventory, writer: Writer) -> None:
     paths = HostFiles(topology, state, host.name).written(_in_other_parts(host, inventory))
     if not paths:
         return
-    with tempfile.NamedTemporaryFile() as listing, writer.member(f"{FILES}/{host.name}.tar") as file:
+    with tempfile.TemporaryFile() as listing, writer.member(f"{FILES}/{host.name}.tar") as file:
         listing.write(b"".join(os.fsencode(path) + b"\0" for path in paths))
-        listing.flush()
+        listing.seek(0)
         command = ["tar", "-c", "-f", "-", "--format=posix", "--sparse", *shlex.split(copies.OPTIONS)]
-        command += ["-C", str(state.host(host.name)), "--no-recursion", "--null", "-T", listing.name]
-        programs.append(command, file, exit_codes=(0, copies.CHANGED))
+        command += ["-C", str(state.host(host.name)), "--no-recursion", "--null", "-T", "-"]
+        programs.append(command, file, exit_codes=(0, copies.CHANGED), given=listing)
 
 
 def _in_other_parts(host: Host, inventory: Inventory) -> list[PurePosixPath]:

@@ -16,6 +16,7 @@ from deploy.inventory.folders import Inventory
 from deploy.inventory.volumes import format_names
 from deploy.plan import folder, losses
 from deploy.plan.state import State
+from deploy.system.scratch import guarded
 from deploy.topology import Topology
 from ociimage.errors import BadImage
 
@@ -38,7 +39,8 @@ def unpacked(file: Path, state: State) -> Iterator[Content]:
     scratch.mkdir(mode=0o700)
     finished = False
     try:
-        yield migration.converted(archive.read(file, scratch))
+        with guarded(scratch, unless=losses.READY, as_marker=True):
+            yield migration.converted(archive.read(file, scratch))
         finished = True
     except OSError as error:
         if strictpath.exists(scratch / losses.READY):

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from apimachinery import strictpath
 from apimachinery.objects import Object
+from componentbase import interrupts
 from deploy.addons.folders import Folders, changes
 from deploy.backup import archive, etcd, files, images, keys, topologies, volumes
 from deploy.backup.archive import About, BackupError, Writer
@@ -23,6 +24,7 @@ from deploy.inventory.keys import BY_A_PLUGIN, ENCRYPTION, Keyring
 from deploy.inventory.volumes import STORED_PODS, format_names
 from deploy.plan import folder, losses
 from deploy.plan.state import State
+from deploy.system.scratch import guarded
 from deploy.topology import Host, Topology
 
 PARTS = (archive.VOLUMES, archive.IMAGES)  # the parts that the user can exclude
@@ -118,12 +120,13 @@ def _settings(source: Source) -> dict[str, bytes]:
 @contextlib.contextmanager
 def _scratch_folder(state: State) -> Iterator[Path]:
     scratch = state.root / folder.SAVING
-    folder.remove(scratch)  # left over from a backup that was killed
-    scratch.mkdir(mode=0o700)
-    try:
+    folder.remove(scratch)  # left over from a backup during which the machine went down
+    with contextlib.ExitStack() as stack:
+        with interrupts.deferred():
+            scratch.mkdir(mode=0o700)
+            stack.callback(folder.remove, scratch)
+            stack.enter_context(guarded(scratch))
         yield scratch
-    finally:
-        folder.remove(scratch)
 
 
 def _save_images(

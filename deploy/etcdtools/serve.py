@@ -10,10 +10,8 @@ from __future__ import annotations
 import contextlib
 import os
 import shlex
-import signal
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
@@ -22,6 +20,7 @@ from typing import NamedTuple
 from componentbase import portable, tlsutil
 from componentbase.ports import Reservation
 from deploy import ROOT
+from deploy.system import scratch
 from etcdlite import defaults
 from etcdlite.tools.commands import warn_of_copied_database
 from etcdlite.tools.restore import Restore, restore
@@ -41,10 +40,8 @@ class Daemon(NamedTuple):
 
 def serve(snapshot: Path, encryption: Path | None, *, skip_hash_check: bool) -> None:
     """Serve a temporary copy of a snapshot read-only until interrupted. Raises the errors of `restore`."""
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.default_int_handler)
     with contextlib.suppress(KeyboardInterrupt), contextlib.ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hardway-snapshot-")))
+        folder = stack.enter_context(scratch.folder(prefix="hardway-snapshot-"))
         revision = _restore_copy(snapshot, folder / "etcd", skip_hash_check)
         if skip_hash_check:
             warn_of_copied_database(snapshot)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
@@ -13,6 +12,7 @@ import yaml
 
 from apimachinery import strictpath
 from apimachinery.protobuf import envelope
+from componentbase import portable
 from deploy.access.control import Control, HostDown, Refused
 from deploy.hosts import keycopies, staticpods
 from deploy.inventory import places
@@ -126,11 +126,9 @@ class Keyring:
         from apiserver import encryptionconfig  # imported late, because it takes a second to load
         from apiserver.storage.transform import Transformers
 
-        with tempfile.NamedTemporaryFile() as file:
-            file.write(self.configuration)
-            file.flush()
+        with portable.private_file(self.configuration) as path:
             try:
-                return encryptionconfig.load(file.name)
+                return encryptionconfig.load(path)
             except encryptionconfig.ConfigurationError:
                 return Transformers({})
 

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
-import tempfile
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Any
 
 from apimachinery import objects as o
@@ -16,6 +14,7 @@ from deploy.access.api import Api, try_to, unless_gone
 from deploy.inventory import keys
 from deploy.inventory.volumes import COLLECTIONS
 from deploy.plan.state import State
+from deploy.system import scratch
 from deploy.topology import Topology
 
 NODES, NAMESPACES = "/registry/minions/", "/registry/namespaces/"
@@ -76,8 +75,8 @@ def from_members(
 
     prefixes = tuple(prefix.encode() for prefix in collections)
     for host in topology.by_role("controller"):
-        with contextlib.suppress(DatabaseDamaged, OSError), tempfile.TemporaryDirectory() as scratch:
-            values = offline.member_values(keys.etcd_folder(topology, state, host), prefixes, Path(scratch))
+        with contextlib.suppress(DatabaseDamaged, OSError), scratch.folder() as copies:
+            values = offline.member_values(keys.etcd_folder(topology, state, host), prefixes, copies)
             configuration = next(iter(keys.encryption_files(topology, state, host)), None)
             keyring = keys.Keyring(configuration.read_bytes() if configuration else b"")
             return decoded(

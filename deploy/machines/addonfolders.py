@@ -11,7 +11,6 @@ import contextlib
 import io
 import shlex
 import tarfile
-import tempfile
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,6 +20,7 @@ from deploy.hosts.files import write_files
 from deploy.machines.ssh import MachineError, Remote
 from deploy.plan.state import State
 from deploy.plan.units import ADDONS
+from deploy.system import scratch
 from deploy.topology import Topology
 
 
@@ -84,7 +84,7 @@ def _unpacked(archive: bytes) -> dict[str, tuple[bytes, int]]:
 @contextlib.contextmanager
 def fetched(topology: Topology, state: State) -> Iterator[MachineFolders]:
     """Download the add-on folders of all controllers to temporary copies for the `with` block."""
-    with tempfile.TemporaryDirectory(prefix="hardway-") as copies:
-        folders = MachineFolders(topology, state, Path(copies))
+    with scratch.folder() as copies:
+        folders = MachineFolders(topology, state, copies)
         folders.fetch()
         yield folders

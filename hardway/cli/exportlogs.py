@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import os
 import shlex
 import subprocess
 from collections.abc import Iterable, Iterator
@@ -14,7 +15,7 @@ from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.host import HOST_ERRORS
 from deploy.machines import plan, ssh
 from deploy.machines.ssh import each
-from deploy.system import invoker
+from deploy.system import invoker, scratch
 from deploy.topology import Host, Topology
 from hardway.cli import output, status, why
 from hardway.cli.context import Context
@@ -42,8 +43,10 @@ def export_logs(context: Context) -> int:
     if not state.kubeconfig.exists() and not (state.root / "hosts").exists():
         raise ValueError("there is no cluster yet; run `hardway up` to create it")
     target = context.arguments.folder or Path(logs.default_name(topology.name))
-    logs.begin(target)
-    _collect(context, target)
+    if os.path.lexists(target) and any(target.iterdir()):
+        raise ValueError(f"export-logs: {target} is not empty; specify a new or empty folder")
+    with scratch.output_folder(target) as folder:
+        _collect(context, folder)
     for path in (target, *target.rglob("*")):
         invoker.give_to_sudoer(path)
     print(target)

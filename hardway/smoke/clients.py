@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import shutil
 import subprocess
-import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Protocol, Self
 from urllib.parse import quote, urlencode
 
 from apimachinery.objects import Object
+from deploy.system import scratch
 from pki.kubeconfig import load
 
 TIMEOUT = 60.0
@@ -66,8 +67,8 @@ class Curl:
     def __init__(self, kubeconfig: Path, *, server: str = "") -> None:
         config = load(kubeconfig)
         self._server = server or config.server
-        self._folder = tempfile.TemporaryDirectory(prefix="hardway-")
-        home = Path(self._folder.name)
+        self._folder = contextlib.ExitStack()
+        home = self._folder.enter_context(scratch.folder())
         self._tls: list[str] = []
         parts = {"cacert": config.ca_pem, "cert": config.cert_pem, "key": config.key_pem}
         for option, pem in parts.items():
@@ -80,7 +81,7 @@ class Curl:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._folder.cleanup()
+        self._folder.close()
 
     def request(self, method: str, path: str, body: Object | None = None) -> tuple[int, str]:
         """Send a request to the API server, and return the status code and the body."""

@@ -100,16 +100,6 @@ def default_name(cluster: str) -> str:
     return f"hardway-{cluster}-logs-{time.strftime('%Y%m%d-%H%M%S')}"
 
 
-def begin(target: Path) -> None:
-    """Create the export folder, accessible only to its owner.
-
-    Raises ValueError if the folder is not empty, and OSError if it cannot be created.
-    """
-    if target.is_dir() and any(target.iterdir()):
-        raise ValueError(f"export-logs: {target} is not empty; specify a new or empty folder")
-    target.mkdir(mode=0o700, parents=True, exist_ok=True)
-
-
 def local_logs(state: State, export: Export) -> Iterator[str]:
     """Copy /var/log from each host, even if the host is down. Yields a message for each unreadable file."""
     for logs in sorted(state.root.glob("hosts/*/var-log")):
