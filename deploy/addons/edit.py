@@ -187,29 +187,33 @@ def refuse_taken(folders: Folders, name: str, objects: Sequence[Object]) -> None
 # -- remove --------------------------------------------------------------------------------------------------
 
 
+def check_removable(folders: Folders, name: str) -> None:
+    """Raise ValueError if there is no such add-on, or if the cluster needs it."""
+    if name in ADDONS and not ADDONS[name].field:
+        raise ValueError(f"{name} cannot be removed: the cluster needs it")
+    if name not in ADDONS and not files_of(folders, name):
+        there = ", ".join(map(addon_name, folders.copies())) or "none"
+        raise ValueError(f"no add-on is called {name!r} (there are {there})")
+
+
 def remove(folders: Folders, name: str, with_data: Presence | None = None) -> str:
     """Remove an add-on from every controller, and return a message for the user.
 
     The add-on manager then deletes its objects, except those with data. With `with_data`, all are deleted
     through that connection. Raises ValueError, OSError, Unreachable or APIError.
     """
-    found = files_of(folders, name)
+    check_removable(folders, name)
     if name in ADDONS:
-        if not ADDONS[name].field:
-            raise ValueError(f"{name} cannot be removed: the cluster needs it")
         folders.write(f"{name}.yaml", REMOVED)
         said = (
             f"{name}: its objects will be deleted within seconds; to undo this, run `hardway addons "
             f"add {name}`"
         )
         return f"{said}\n{VOLUMES_STAY}" if ADDONS[name].field == STORAGE else said
-    if not found:
-        there = ", ".join(map(addon_name, folders.copies())) or "none"
-        raise ValueError(f"no add-on is called {name!r} (there are {there})")
     objects = objects_of(folders, name)
     # If the API is down, this fails while the add-on is still installed, so the command can be repeated.
     delete = with_data.deletion(reconciled(objects)) if with_data else None
-    for file in (*found, source_record(name)):
+    for file in (*files_of(folders, name), source_record(name)):
         folders.remove(file)
     if delete is not None:
         delete()

@@ -12,6 +12,7 @@ from deploy.access.api import Api, APIError, Unreachable
 from deploy.addons import edit
 from deploy.addons.folders import Folders
 from deploy.addons.presence import Presence
+from deploy.addons.staging import staged
 from deploy.addons.table import ADDONS, AddOn
 from deploy.bringup.plan import Plan
 from deploy.hostkinds import addon_folders
@@ -76,10 +77,15 @@ def _act(context: Context, folders: Folders) -> int:
             raise ValueError(
                 f"{' and '.join(twice)} would be the same add-on; give the files different names"
             )
-        for file in arguments.files:
-            print(edit.add(folders, file, arguments.mode, replace=arguments.replace))
+        with staged(folders) as copy:
+            said = [
+                edit.add(copy, file, arguments.mode, replace=arguments.replace) for file in arguments.files
+            ]
+        print(*said, sep="\n")
     elif arguments.action == "remove":
         for name in arguments.names:
+            edit.check_removable(folders, name)
+        for name in dict.fromkeys(arguments.names):
             print(edit.remove(folders, name, presence if arguments.delete_data else None))
             if name in ADDONS:
                 _withdraw(context, ADDONS[name])

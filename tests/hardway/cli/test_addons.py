@@ -56,6 +56,13 @@ def test_the_folder_is_where_the_manager_reads_it(cluster: Cluster) -> None:
     assert cluster.folders.all() == expected
 
 
+def test_one_refused_add_on_leaves_all_as_they_were(cluster: Cluster) -> None:
+    web, twin = cluster.save("web.yaml", PLAIN), cluster.save("twin.yaml", PLAIN)
+    assert (cluster.run("add", web, twin), cluster.texts("web.yaml")) == (1, {""})
+    assert cluster.run("add", web) == 0
+    assert cluster.run("remove", "web", "absent") == 1 and "" not in cluster.texts("web.yaml")
+
+
 def test_an_add_on_comes_and_goes(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
     assert cluster.run("add", cluster.save("web.yml", PLAIN), cluster.save("once.yaml", ONCE)) == 0
     assert capsys.readouterr().out.startswith("web: 1 object, now managed as an add-on\n")
