@@ -27,7 +27,10 @@ def run() -> NoReturn:
                 stream.flush()
             os._exit(code)
 
-    code = main()
+    try:
+        code = main()
+    except KeyboardInterrupt:  # before or after the command itself
+        code = 130
     sys.exit(code)
 
 

@@ -46,7 +46,7 @@ def append(
 
     `given` is its input. The exit codes 1 and 2 are accepted if all of its error messages match `harmless`.
     """
-    with tempfile.TemporaryFile() as errors:
+    with external.error_file() as errors:
         # The program writes to a pipe. If it had the file itself, a child process that outlived it could keep
         # writing to the file.
         process = subprocess.Popen(

@@ -12,6 +12,7 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 
+from componentbase import failures
 from deploy.backup import volumes
 from deploy.backup.archive import BackupError
 from deploy.inventory import hostfiles
@@ -83,5 +84,5 @@ def run(script: str, given: Path = Path(os.devnull)) -> None:
     with given.open("rb") as stdin:
         done = subprocess.run(["sh", "-c", script], stdin=stdin, capture_output=True, check=False)
     if done.returncode != 0:
-        said = done.stderr.decode(errors="replace").strip().splitlines()
-        raise BackupError(f"files cannot be restored: {said[0] if said else f'exit code {done.returncode}'}")
+        said = done.stderr.decode(errors="replace").strip().splitlines() or [f"exit code {done.returncode}"]
+        raise BackupError(f"files cannot be restored: {next(filter(failures.is_disk_full, said), said[0])}")

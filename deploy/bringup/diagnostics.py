@@ -43,7 +43,9 @@ def free_space(path: Path) -> FreeSpace:
     about = os.statvfs(existing(path))
     hosts = path / "hosts"
     by_root = (hosts.stat().st_uid if os.path.exists(hosts) else os.geteuid()) == 0  # noqa: PTH110
-    blocks = about.f_bfree if by_root and not rootless.inside() else about.f_bavail
+    # ext4 counts as free 2% of its blocks, but at most 4096, which it withholds even from root.
+    for_root = max(about.f_bavail, about.f_bfree - min(about.f_blocks // 50, 4096))
+    blocks = for_root if by_root and not rootless.inside() else about.f_bavail
     return FreeSpace(blocks * about.f_frsize, about.f_favail if about.f_files else None)
 
 

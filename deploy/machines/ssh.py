@@ -11,7 +11,6 @@ import os
 import selectors
 import shlex
 import subprocess
-import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -19,6 +18,7 @@ from dataclasses import dataclass
 from typing import IO
 
 from deploy import ExpectedError
+from deploy.system import external
 from deploy.topology import Host
 from deploy.topology.fields import MACHINE
 
@@ -151,7 +151,7 @@ def run(
     words, pipe = reporting_line(host, command), subprocess.PIPE
     deadline = None if timeout is None else time.monotonic() + timeout
     with (
-        tempfile.TemporaryFile() as file,
+        external.error_file() as file,
         subprocess.Popen(words, stdin=pipe, stdout=pipe, stderr=file) as process,
         ThreadPoolExecutor(1) as pool,
     ):

@@ -8,9 +8,16 @@ import subprocess
 import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
+
+from componentbase import linux
 
 SHOWN = 300  # characters of the program's error output
+
+
+def error_file() -> IO[bytes]:
+    """Return a file for a program's error output. It is in memory, because the error may be a full disk."""
+    return os.fdopen(linux.memory_file("errors"), "r+b")
 
 
 def all_lines(errors: str) -> str:

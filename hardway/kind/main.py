@@ -157,13 +157,18 @@ def main(words: Sequence[str] | None = None) -> int:
     """Run one of kind's commands, and return its exit code."""
     function, arguments = parse(sys.argv[1:] if words is None else words)
     importpath.prefer()
+    from componentbase import failures, interrupts
+    from deploy import ExpectedError
     from hardway.kind import commands
 
     run: Callable[[argparse.Namespace], None] = getattr(commands, function)
     try:
-        run(arguments)
-    except (ValueError, OSError) as error:
-        print(f"ERROR: {error}", file=sys.stderr)
+        with interrupts.like_ctrl_c():
+            run(arguments)
+    except Exception as error:
+        if (message := failures.explain(error, (ExpectedError, ValueError, OSError))) is None:
+            raise
+        print(f"ERROR: {message}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
         return 130

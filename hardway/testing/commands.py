@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from apimachinery.userfiles.outputs import ForeignFile, Output
-from componentbase import interrupts, pipes
+from componentbase import failures, interrupts, pipes
 from componentbase.forwarder import Forwarder
 from hardway import isolation
 from hardway.testing import envtest, waiting
@@ -210,8 +210,9 @@ def _main(argv: Sequence[str]) -> int:
             return int(arguments.run(arguments))
     except KeyboardInterrupt:
         return 130
-    except (NotAvailable, ApiError, waiting.Died, OSError, ValueError) as error:
-        if pipes.is_closed_output(error):
+    except Exception as error:
+        message = failures.explain(error, (NotAvailable, ApiError, waiting.Died, OSError, ValueError))
+        if message is None or pipes.is_closed_output(error):
             raise
-        print(f"hardway: {error}", file=sys.stderr)
+        print(f"hardway: {message}", file=sys.stderr)
         return 1

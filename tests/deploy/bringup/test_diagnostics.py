@@ -67,6 +67,17 @@ def test_reserved_blocks_count_only_for_a_cluster_of_root(
     assert diagnostics.free_space(tmp_path) == free
 
 
+@pytest.mark.parametrize(("blocks", "withheld"), [(50_000, 1000), (500_000, 4096)])
+def test_blocks_that_ext4_withholds_from_root_are_not_free(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, blocks: int, withheld: int
+) -> None:
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    monkeypatch.setattr(
+        os, "statvfs", lambda _: os.statvfs_result((1, 1, blocks, withheld, 0, 0, 0, 0, 0, 255))
+    )
+    assert diagnostics.free_space(tmp_path).size == 0
+
+
 @pytest.mark.medium
 @pytest.mark.needs("root", "busybox")
 @pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
