@@ -4,13 +4,18 @@ A process works on one cluster, and calls `select` when it knows which. Call `ha
 message is needed: a constant that is built at import time would always name the default cluster.
 """
 
+import re
 import shlex
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Literal
+from typing import Self
 
 KIND_PREFIX = "kind-"  # kind's cluster NAME is Hardway's cluster `kind-NAME`
 BARE_NAME = "bare"  # the name that `hardway bare` assumes
+# These commands act on no cluster, so they get no options.
+WITHOUT_CLUSTER = frozenset(
+    {"api", "completion", "envtest", "etcd", "explore", "help", "install-packages", "list", "version"}
+)
 
 
 @dataclass(frozen=True)
@@ -19,7 +24,17 @@ class Cluster:
 
     options: tuple[str, ...] = ()  # the values of --name, --topology and --state, with their flags
     kubeconfig: Path | None = None
-    made_by: Literal["up", "bare", "kind"] = "up"
+    made_by: str = "up"  # or "bare", or "kind"
+
+    def encoded(self) -> str:
+        """Return the value for the flag `--advice-for` of a daemon that prints commands."""
+        return shlex.join([self.made_by, str(self.kubeconfig or ""), *self.options])
+
+    @classmethod
+    def decoded(cls, text: str) -> Self:
+        """Parse the result of `encoded`. The empty text means the default cluster."""
+        made_by, kubeconfig, *options = shlex.split(text) or ["up", ""]
+        return cls(tuple(options), Path(kubeconfig) if kubeconfig else None, made_by)
 
 
 _selected = Cluster()
@@ -35,22 +50,34 @@ def selected() -> Cluster:
     return _selected
 
 
-def hardway(command: str, *operands: object, on: Cluster | None = None) -> str:
+def hardway(command: str = "", *operands: object, on: Cluster | None = None) -> str:
     """Return a `hardway` command line for the selected cluster, or for the cluster `on`.
 
     `command` is fixed text and may have several words. Each operand is one word, and is quoted for the shell:
-    `hardway("logs", host, unit)`, or `hardway("chaos undo")`.
+    `hardway("logs", host, unit)`, or `hardway("chaos undo")`. Without a command, the result is the
+    beginning of a command line, which a page or a manifest completes.
     """
     cluster = on or _selected
     words, options = command.split(), cluster.options
-    if cluster.made_by == "bare" and words[0] in ("up", "down", "clean"):
-        words.insert(0, "bare")
-    if words[0] == "bare" and options[:2] == ("--name", BARE_NAME):
+    verb = words[0] if words else ""
+    if cluster.made_by == "bare" and verb in ("up", "down", "clean"):
+        verb, words = "bare", ["bare", *words]
+    if verb in WITHOUT_CLUSTER or (verb == "bare" and cluster.made_by != "bare"):
+        options = ()
+    elif verb == "bare" and options[:2] == ("--name", BARE_NAME):
         options = options[2:]
     return shlex.join(["hardway", *options, *words, *map(str, operands)])
 
 
-def kubectl(command: str, *operands: object) -> str:
+def kubectl(command: str = "", *operands: object) -> str:
     """Return a kubectl command line for the selected cluster. The arguments are those of `hardway`."""
     options = ["--kubeconfig", str(_selected.kubeconfig)] if _selected.kubeconfig else []
     return shlex.join(["kubectl", *options, *command.split(), *map(str, operands)])
+
+
+def filled(template: str) -> str:
+    """Return advice that was written as data, such as a drill's hint, with its commands built by `hardway`.
+
+    Never pass a finished message, because it may quote the user's own text.
+    """
+    return re.sub(r"(?<=`)hardway ([a-z][a-z-]*)", lambda match: hardway(match[1]), template)

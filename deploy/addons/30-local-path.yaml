@@ -16,9 +16,8 @@ spec:
       - {operations: [CREATE], apiGroups: [""], apiVersions: [v1], resources: [configmaps], resourceNames: [local-path-config]}
   validations:
     - expression: "false"
-      message: >-
-        Hardway has its own StorageClass local-path. To replace it, run `hardway addons remove 30-local-path`,
-        and then install yours again. Existing volumes keep their data.
+      message: "Hardway has its own StorageClass local-path. To replace it, run `${HARDWAY} addons remove 30-local-path`,
+        and then install yours again. Existing volumes keep their data."
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -36,7 +35,7 @@ metadata:
   name: local-path
   annotations:
     storageclass.kubernetes.io/is-default-class: "${LOCAL_PATH_IS_DEFAULT}"
-    meta.helm.sh/release-name: "an add-on of Hardway: first run `hardway addons remove 30-local-path`"
+    meta.helm.sh/release-name: "an add-on of Hardway: first run `${HARDWAY} addons remove 30-local-path`"
   labels:
     addonmanager.kubernetes.io/mode: EnsureExists
 provisioner: hardway.dev/local-path

@@ -35,7 +35,7 @@ spec:
   validations:
     - expression: "!(variables.createsDeployment || (variables.changesOurs && (variables.addsSelector || variables.bindsServiceAccount)))"
       reason: Forbidden
-      message: Hardway has its own metrics server. Run `hardway addons remove 30-metrics-server`, and then install yours again.
+      message: "Hardway has its own metrics server. Run `${HARDWAY} addons remove 30-metrics-server`, and then install yours again."
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -52,7 +52,7 @@ kind: ClusterRole
 metadata:
   name: system:metrics-server
   annotations:
-    meta.helm.sh/release-name: "an add-on of Hardway: first run `hardway addons remove 30-metrics-server`"
+    meta.helm.sh/release-name: "an add-on of Hardway: first run `${HARDWAY} addons remove 30-metrics-server`"
   labels:
     addonmanager.kubernetes.io/mode: Reconcile
 rules:
@@ -68,7 +68,7 @@ kind: ClusterRoleBinding
 metadata:
   name: system:metrics-server
   annotations:
-    meta.helm.sh/release-name: "an add-on of Hardway: first run `hardway addons remove 30-metrics-server`"
+    meta.helm.sh/release-name: "an add-on of Hardway: first run `${HARDWAY} addons remove 30-metrics-server`"
   labels:
     addonmanager.kubernetes.io/mode: Reconcile
 roleRef:
@@ -85,7 +85,7 @@ kind: ClusterRoleBinding
 metadata:
   name: metrics-server:system:auth-delegator
   annotations:
-    meta.helm.sh/release-name: "an add-on of Hardway: first run `hardway addons remove 30-metrics-server`"
+    meta.helm.sh/release-name: "an add-on of Hardway: first run `${HARDWAY} addons remove 30-metrics-server`"
   labels:
     addonmanager.kubernetes.io/mode: Reconcile
 roleRef:
@@ -103,7 +103,7 @@ metadata:
   name: metrics-server-auth-reader
   namespace: kube-system
   annotations:
-    meta.helm.sh/release-name: "an add-on of Hardway: first run `hardway addons remove 30-metrics-server`"
+    meta.helm.sh/release-name: "an add-on of Hardway: first run `${HARDWAY} addons remove 30-metrics-server`"
   labels:
     addonmanager.kubernetes.io/mode: Reconcile
 roleRef:
@@ -165,7 +165,7 @@ kind: ClusterRole
 metadata:
   name: system:aggregated-metrics-reader
   annotations:
-    meta.helm.sh/release-name: "an add-on of Hardway: first run `hardway addons remove 30-metrics-server`"
+    meta.helm.sh/release-name: "an add-on of Hardway: first run `${HARDWAY} addons remove 30-metrics-server`"
   labels:
     addonmanager.kubernetes.io/mode: Reconcile
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
@@ -182,7 +182,7 @@ metadata:
   name: metrics-server
   namespace: kube-system
   annotations:
-    meta.helm.sh/release-name: "an add-on of Hardway: first run `hardway addons remove 30-metrics-server`"
+    meta.helm.sh/release-name: "an add-on of Hardway: first run `${HARDWAY} addons remove 30-metrics-server`"
   labels:
     addonmanager.kubernetes.io/mode: Reconcile
     k8s-app: metrics-server
@@ -195,7 +195,7 @@ kind: APIService
 metadata:
   name: v1beta1.metrics.k8s.io
   annotations:
-    meta.helm.sh/release-name: "an add-on of Hardway: first run `hardway addons remove 30-metrics-server`"
+    meta.helm.sh/release-name: "an add-on of Hardway: first run `${HARDWAY} addons remove 30-metrics-server`"
   labels:
     addonmanager.kubernetes.io/mode: Reconcile
     k8s-app: metrics-server

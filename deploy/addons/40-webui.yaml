@@ -50,7 +50,11 @@ spec:
           image: ${DNS_IMAGE}
           imagePullPolicy: IfNotPresent
           command: [/usr/lib/hardway/bin/python3, -m, hardway.webui]
-          args: [--bind-address=0.0.0.0, --port=8080, --libraries=/usr/lib/hardway/browser]
+          args:
+            - --bind-address=0.0.0.0
+            - --port=8080
+            - --libraries=/usr/lib/hardway/browser
+            - "--advice-for=${ADVICE_FOR}"
           ports:
             - {name: http, containerPort: 8080, protocol: TCP}
           resources:

@@ -10,6 +10,8 @@ from typing import Any
 
 import yaml
 
+from deploy import advice
+
 DIRECTORY = Path(__file__).parent
 # Helm prints this annotation when it refuses to replace one of our objects, so its value explains the fix.
 HINT_FOR_HELM = "meta.helm.sh/release-name"
@@ -23,6 +25,14 @@ def storage_values(default_class: str = "local-path", *, is_shared: bool = False
         "STANDARD_IS_DEFAULT": json.dumps(default_class == "standard"),
         "HAS_SHARED_DIRECTORY": json.dumps(is_shared),
     }
+
+
+def advice_values(cluster: advice.Cluster) -> dict[str, str]:
+    """Return the values with which the add-ons' messages name a cluster, for use inside double quotes."""
+    texts = {"HARDWAY": advice.hardway(on=cluster), "ADVICE_FOR": cluster.encoded()}
+    # The API rejects a policy's message that has a line break.
+    printable = {name: "".join(c if c.isprintable() else "?" for c in text) for name, text in texts.items()}
+    return {name: json.dumps(text, ensure_ascii=False)[1:-1] for name, text in printable.items()}
 
 
 def render(name: str, values: Mapping[str, str]) -> str:

@@ -11,7 +11,7 @@ from pathlib import Path
 from apimachinery import yamldoc
 from apimachinery.objects import Object
 from controllers.addons.plan import MODE_LABEL
-from deploy import addons
+from deploy import addons, advice
 from deploy.gateway.plan import OWN_REGISTRY
 from deploy.plan.units import METRICS_PORT
 
@@ -22,6 +22,7 @@ VALUES = {
     "METRICS_PORT": str(METRICS_PORT),
     "CLUSTER_CA": "",
     **addons.storage_values(),
+    **addons.advice_values(advice.Cluster()),  # `_objects` removes the messages
 }
 
 

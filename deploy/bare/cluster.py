@@ -17,6 +17,7 @@ from pathlib import Path
 
 from apimachinery import atomicfile
 from componentbase import version
+from deploy.advice import hardway
 from deploy.bare import installed, layout, up
 from deploy.bare.access import BareHost
 from deploy.bringup.start import UpError
@@ -144,10 +145,12 @@ class Builder:
         for node in layout.NODES:
             if found := BareHost(self.state, node.name).run(["ls", *SIGNS_OF_USE]).stdout.split():
                 if recorded(self.state):
-                    raise UpError("the last build did not finish; run `hardway bare reset` to start over")
+                    raise UpError(
+                        f"the last build did not finish; run `{hardway('bare reset')}` to start over"
+                    )
                 raise UpError(
                     f"--kubeadm: {node.name} already has a cluster that you built ({found[0]}). Use other "
-                    "hosts (--name), or remove these with `hardway bare clean`"
+                    f"hosts (--name), or remove these with `{hardway('bare clean')}`"
                 )
 
     def _install(self) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from deploy.access.goals import Goal, pursue
+from deploy.advice import hardway
 from deploy.bare import layout
 from deploy.bare.access import with_containerd
 from deploy.images import cleanup, nodes, retired, stored
@@ -20,6 +21,6 @@ def catch_up(state: State, say: Callable[[str], None]) -> None:
     running = with_containerd(state)
     goals = [Goal(node.host, nodes.Catch(node, state.images, lambda: True)) for node in running]
     for missed in pursue(goals, timeout=TIMEOUT, on_reached=lambda _: None):
-        say(f"warning: {missed.goal.name} is missing images from `hardway load`: {missed.problem}")
+        say(f"warning: {missed.goal.name} is missing images from `{hardway('load')}`: {missed.problem}")
     workers = cleanup.Workers.of_cluster(running, state.kubeconfig, are_all=len(running) == len(layout.NODES))
     cleanup.free_loaded_after_up(state.images, workers, say)

@@ -31,7 +31,7 @@ from deploy.plan import configs, losses, steps
 from deploy.plan.state import State
 from deploy.plan.steps import STEPS, Step
 from deploy.plan.units import METRICS_PORT, Unit, unit_names, units_for
-from deploy.system import cgroups
+from deploy.system import cgroups, statedir
 from deploy.topology import Host, Topology
 from pki import layout
 from pki.layout import Inventory
@@ -175,6 +175,7 @@ class Plan:
             "INGRESS_PORTS": addons.INGRESS_HOST_PORTS if self.topology.on_machines else "[]",
             "METRICS_PORT": str(METRICS_PORT),
             "CLUSTER_CA": authority,
+            **addons.advice_values(statedir.for_advice(self.state)),
             **addons.storage_values(
                 self.topology.default_storage_class, is_shared=not self.topology.on_machines
             ),

@@ -10,7 +10,7 @@ import contextlib
 import os
 import re
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from apimachinery.userfiles.nodes import content_of
@@ -105,9 +105,8 @@ class Selection:
         exported = os.environ.get("HARDWAY_STATE")
         if {statedir.state(name).resolve(), Path(exported or root).resolve()} != {root}:
             options += ["--state", str(root)]
-        is_kind = root.name.startswith(advice.KIND_PREFIX) and root == statedir.state(root.name).resolve()
-        kubeconfig = State(name, root).kubeconfig if options else None
-        return advice.Cluster(tuple(options), kubeconfig, "bare" if is_bare else "kind" if is_kind else "up")
+        cluster = statedir.for_advice(State(name, root), options)
+        return replace(cluster, made_by="bare") if is_bare else cluster
 
     # -- the topology -------------------------------------------------------------------------------------
 

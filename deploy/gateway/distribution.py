@@ -14,6 +14,7 @@ from typing import Any
 
 from componentbase import tasks
 from componentbase.backoff import Backoff
+from deploy.advice import hardway
 from deploy.gateway.prepare import NotPrepared
 
 START_TIMEOUT = 30.0
@@ -69,7 +70,9 @@ class Distribution:
         async with tasks.deadline(START_TIMEOUT, f"the start of {program.name}"):
             while (streams := await self._connect()) is None:
                 if (code := self._process.poll()) is not None:
-                    raise NotPrepared(f"{program.name} exited with {code}: see `hardway logs router gateway`")
+                    raise NotPrepared(
+                        f"{program.name} exited with {code}: see `{hardway('logs router gateway')}`"
+                    )
                 await asyncio.sleep(pause.next())
         return streams
 

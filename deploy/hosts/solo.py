@@ -11,6 +11,7 @@ from typing import Any
 from deploy import systemd, topology
 from deploy.access.control import Refused
 from deploy.access.unitstatus import Phase, UnitStatus
+from deploy.advice import hardway
 from deploy.hosts.access import SimulatedHost
 from deploy.hosts.staticpods import COMM
 
@@ -47,7 +48,8 @@ def refuse_smoke(cluster: topology.Topology) -> None:
     if is_its_topology(cluster):
         raise ValueError(
             f"smoke: lab 00 has only the host {NAME}, whose daemons you start yourself. "
-            f"`hardway lab check 00` checks them, and `kubectl describe` on {NAME} shows an object's state"
+            f"`{hardway('lab check 00')}` checks them, and `kubectl describe` on {NAME} shows an object's "
+            "state"
         )
 
 

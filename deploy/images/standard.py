@@ -38,7 +38,7 @@ BUSYBOX_REFERENCES = (
 # image, because a second one would cost every worker a second import.
 DNS_PACKAGES = (
     *("apimachinery", "clusterdns", "componentbase", "controllers", "kubeclient", "pki"),
-    *("hardway/webui", "hardway/why"),
+    *("hardway/webui", "hardway/why", "deploy/__init__.py", "deploy/advice.py"),
     # `why` only parses the names of images. The rest of the package would need a library for zstd.
     *(f"ociimage/{name}.py" for name in ("__init__", "errors", "ownimages", "reference", "substitutes")),
 )

@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from deploy.addons.folders import PRIVATE, Folders, changes_folder
+from deploy.advice import hardway
 from deploy.hosts.files import write_files
 from deploy.machines.ssh import MachineError, Remote
 from deploy.plan.state import State
@@ -51,7 +52,7 @@ class MachineFolders(Folders):
             try:
                 Remote(host).run(command, give=content)
             except MachineError as error:
-                print(f"{error}; run `hardway up` to apply the change on that machine")
+                print(f"{error}; run `{hardway('up')}` to apply the change on that machine")
 
     def fetch(self) -> None:
         """Download the controllers' add-on folders. Raises MachineError if none can be read."""

@@ -101,7 +101,9 @@ class JoinServer:
         review = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
         user = (self.api().request("POST", REVIEWS, review).get("status") or {}).get("user") or {}
         if GROUP not in (user.get("groups") or ()):
-            raise Refused("the token is wrong or has expired; run `hardway token create` to get a new one")
+            raise Refused(
+                "the token is wrong or has expired; create a new one with `token create` on the workstation"
+            )
 
     def _check_place(self, host: Host) -> None:
         """Raise Refused if the worker's name or address is invalid, or belongs to another host."""

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from deploy.access.api import Api
+from deploy.advice import kubectl
 from deploy.gateway.services import SERVICE_LABEL, Front, url
 from deploy.gateway.urls import POLL, WAIT_TIMEOUT, NotReachable
 from deploy.hosts import inspection
@@ -37,7 +38,7 @@ def find(api: Api, service: str) -> str:
     namespace, _, name = service.partition("/")
     found = api.get(f"/api/v1/namespaces/{namespace}/services/{name}")
     if found["spec"].get("type") not in KINDS:
-        patch = f'kubectl -n {namespace} patch service {name} -p \'{{"spec": {{"type": "NodePort"}}}}\''
+        patch = kubectl("-n", namespace, "patch", "service", name, "-p", '{"spec": {"type": "NodePort"}}')
         raise NotReachable(
             f"service {service} is only reachable from inside the cluster. To expose it, run: {patch}"
         )

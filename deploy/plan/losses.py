@@ -10,6 +10,7 @@ from collections.abc import Collection, Sequence
 from pathlib import Path
 
 from apimachinery import strictpath
+from deploy.advice import hardway
 from deploy.plan import folder
 from pki.layout import Part
 
@@ -35,11 +36,11 @@ def check_keys(root: Path, parts: Collection[Part] = tuple(Part)) -> None:
     """
     had_up = any(strictpath.glob(root, "pki/*.kubeconfig"))
     if strictpath.exists(root / RESTORING / READY):
-        raise Lost(f"a restore into {root} was interrupted: run `hardway up` to finish it")
+        raise Lost(f"a restore into {root} was interrupted: run `{hardway('up')}` to finish it")
     if strictpath.exists(root / RESTORING) and not had_up:
         if folder.examine(root).machines:  # the machines hold only part of the backup
-            raise Lost(f"a restore into {root} was interrupted: run `hardway clean`, and restore again")
-        raise Lost(f"a restore into {root} was interrupted: run `hardway restore --replace FILE`")
+            raise Lost(f"a restore into {root} was interrupted: run `{hardway('clean')}`, and restore again")
+        raise Lost(f"a restore into {root} was interrupted: run `{hardway('restore --replace FILE')}`")
     if Part.ENCRYPTION not in parts or strictpath.exists(root / "pki" / _ENCRYPTION):
         return
     # A new key would replace the controllers' copies, which may be the last ones.
@@ -61,8 +62,8 @@ def check_members(root: Path, controllers: Sequence[str]) -> None:
     if holders and 2 * len(new) > len(controllers):
         raise Lost(
             f"etcd's data is on {', '.join(holders)}, and {', '.join(new)} would start without it. Use the "
-            "cluster's original topology, or move the data to other controllers with `hardway backup` and "
-            "`restore`"
+            f"cluster's original topology, or move the data to other controllers with `{hardway('backup')}` "
+            "and `restore`"
         )
 
 

@@ -10,6 +10,7 @@ import ipaddress
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from deploy.advice import hardway
 from deploy.topology import TopologyError, api_address_of
 from deploy.topology.fields import BOTH_ROLES
 
@@ -69,7 +70,7 @@ def sized(document: Mapping[str, Any], controllers: int | None, workers: int | N
 def with_host(document: Mapping[str, Any], role: str, name: str = "") -> Document:
     """Add a host with this role to the topology, named `name` or numbered. Raises TopologyError."""
     if name and any(host["name"] == name for host in document["hosts"]):
-        raise TopologyError(f"host {name} already exists; if it is down, run `hardway up` to start it")
+        raise TopologyError(f"host {name} already exists; if it is down, run `{hardway('up')}` to start it")
     found = next(_free(document, role), None)
     if found is None:
         raise TopologyError(f"a cluster can have at most {MAX_HOSTS[role]} {role}s")
@@ -89,6 +90,6 @@ def without_worker(document: Mapping[str, Any], name: str) -> Document:
         raise TopologyError(f"no worker {name!r} (there are {', '.join(workers)})")
     if len(workers) == 1 and not both:
         raise TopologyError(
-            f"{name} is the last worker and cannot be removed; to stop the cluster, run `hardway down`"
+            f"{name} is the last worker and cannot be removed; to stop the cluster, run `{hardway('down')}`"
         )
     return {**document, "hosts": [host for host in document["hosts"] if host["name"] != name]}

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
 from pathlib import Path
 
-from deploy import ROOT
+from deploy import ROOT, advice
+from deploy.plan.state import State
 from deploy.system import invoker
+from deploy.topology import DEFAULT_NAME
 
 
 def is_checkout(code: Path = ROOT) -> bool:
@@ -36,3 +39,19 @@ def state(name: str, code: Path = ROOT) -> Path:
 def known(code: Path = ROOT) -> list[Path]:
     """Return all existing directories in the default locations for cluster state."""
     return [path for each in _folders(code) for path in sorted(each.glob("*")) if path.is_dir()]
+
+
+def for_advice(cluster: State, options: Sequence[str] | None = None) -> advice.Cluster:
+    """Return how printed commands select a cluster: by `options`, or else by its name or state folder.
+
+    Without `options`, the result depends only on the cluster, so it may be stored in the cluster's objects.
+    """
+    if options is None:
+        options = ["--name", cluster.name] if cluster.name != DEFAULT_NAME else []
+        if cluster.root != state(cluster.name).resolve():
+            options = ["--state", str(cluster.root)]
+    name = cluster.root.name
+    is_kind = name.startswith(advice.KIND_PREFIX) and cluster.root == state(name).resolve()
+    return advice.Cluster(
+        tuple(options), cluster.kubeconfig if options else None, "kind" if is_kind else "up"
+    )

@@ -95,7 +95,7 @@ def console(context: Context) -> int:
 
     follower = Follower(context.topology, context.state, partial(_subject, context))
     port, prometheus = context.arguments.port, context.arguments.prometheus
-    return command.console(follower, context.admin_kubeconfig, context.for_this_cluster, port, prometheus)
+    return command.console(follower, context.admin_kubeconfig, port, prometheus)
 
 
 def _subject(context: Context, applied: Topology) -> Subject:

@@ -7,7 +7,6 @@ import contextlib
 import logging
 import os
 import socket
-from collections.abc import Callable
 from pathlib import Path
 
 from componentbase import tasks
@@ -26,13 +25,7 @@ from kubeclient import transport
 from kubeclient.rest import RestClient
 
 
-def console(
-    cluster: Follower,
-    admin: Path,
-    for_this_cluster: Callable[[str], str],
-    port: int,
-    prometheus_file: Path | None,
-) -> int:
+def console(cluster: Follower, admin: Path, port: int, prometheus_file: Path | None) -> int:
     """Serve the console until SIGINT or SIGTERM. `admin` is the path of the administrator's kubeconfig.
 
     Raises OSError if the port is in use or the cluster does not exist.
@@ -43,25 +36,17 @@ def console(
     with listen("127.0.0.1", port) as listening:
         if prometheus_file is not None:
             prometheus.write_configuration(prometheus_file, listening.getsockname()[1])
-        return tasks.run(lambda: _serve(cluster, admin, for_this_cluster, listening, libraries))
+        return tasks.run(lambda: _serve(cluster, admin, listening, libraries))
 
 
-async def _serve(
-    cluster: Follower,
-    admin: Path,
-    for_this_cluster: Callable[[str], str],
-    listening: socket.socket,
-    libraries: Path,
-) -> None:
+async def _serve(cluster: Follower, admin: Path, listening: socket.socket, libraries: Path) -> None:
     port = int(listening.getsockname()[1])
     async with RestClient.from_kubeconfig(admin, user_agent="hardway-console") as client:
-        sources = Sources(cluster, client, for_this_cluster=for_this_cluster)
+        sources = Sources(cluster, client)
         scrapes = prometheus.Scrapes(cluster, admin, client)
         asking, owners = router.owners(os.environ)
         guard = Guard(Accounts(asking), owners)
-        page = Console(
-            sources, guard, libraries=libraries, for_this_cluster=for_this_cluster, more_routes=scrapes.routes
-        )
+        page = Console(sources, guard, libraries=libraries, more_routes=scrapes.routes)
 
         def objects(found: int) -> Relay:
             page.objects = f"http://127.0.0.1:{found}/"

@@ -7,7 +7,7 @@ on loopback, and `componentbase.portguard` checks every request.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import asdict
 from http import HTTPStatus
 from pathlib import Path
@@ -49,10 +49,9 @@ class Console:
         guard: portguard.Guard,
         *,
         libraries: Path,
-        for_this_cluster: Callable[[str], str],
         more_routes: Sequence[Route] = (),
     ) -> None:
-        self._sources, self._guard, self._for_this_cluster = sources, guard, for_this_cluster
+        self._sources, self._guard = sources, guard
         self._site = files.Site(PAGE, libraries)
         self.objects = "/"
         """The URL of the web UI for the cluster's objects, set once that server is listening."""
@@ -100,7 +99,7 @@ class Console:
         listed = [
             {"trace": root.trace, "start": root.start, "label": waterfall.label(root)} for root in roots
         ]
-        return JSONResponse({"advice": self._for_this_cluster(advice), "traces": listed}, headers=HEADERS)
+        return JSONResponse({"advice": advice, "traces": listed}, headers=HEADERS)
 
     async def _show_trace(self, request: Request) -> Response:
         traces = await asyncio.to_thread(self._sources.subject.tracing.traces)
@@ -115,7 +114,7 @@ class Console:
             fault, target, seconds, settings = _order(await _json(request))
             await asyncio.to_thread(self._sources.subject.injector.inject, fault, target, seconds, settings)
         except (Malformed, Refused) as error:
-            return _problem(HTTPStatus.BAD_REQUEST, self._explain(error))
+            return _problem(HTTPStatus.BAD_REQUEST, view.without_internals(str(error)))
         await self._sources.look_at_faults(injected=f"{fault} {target}")
         return JSONResponse({}, HTTPStatus.ACCEPTED)
 
@@ -123,12 +122,9 @@ class Console:
         try:
             await asyncio.to_thread(self._sources.subject.injector.undo, request.path_params["identifier"])
         except Refused as error:
-            return _problem(HTTPStatus.NOT_FOUND, self._explain(error))
+            return _problem(HTTPStatus.NOT_FOUND, view.without_internals(str(error)))
         await self._sources.look_at_faults()
         return JSONResponse({})
-
-    def _explain(self, error: Exception) -> str:
-        return self._for_this_cluster(view.without_internals(str(error)))
 
 
 async def changes(picture: Picture) -> AsyncIterator[bytes]:

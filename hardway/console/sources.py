@@ -64,15 +64,7 @@ class Picture:
 class Sources:
     """Polls the API server, hosts, etcd and faults to keep the console's displayed state up to date."""
 
-    def __init__(
-        self,
-        cluster: Follower,
-        client: RestClient,
-        clock: Callable[[], float] = time.time,
-        for_this_cluster: Callable[[str], str] = str,
-    ) -> None:
-        """`for_this_cluster` adds the options that select this cluster to the commands in a text."""
-        self._for_this_cluster = for_this_cluster
+    def __init__(self, cluster: Follower, client: RestClient, clock: Callable[[], float] = time.time) -> None:
         self._has_faults = False
         self.picture = Picture()
         self.timeline = Timeline()
@@ -204,4 +196,4 @@ class Sources:
         self.picture.show("members", members)
         self.picture.show("leader", (leader_of(members) or {}).get("host", ""))
         advice = view.lost_quorum(found, self._hosts, has_faults=self._has_faults)
-        self.picture.show("quorum", self._for_this_cluster(advice))
+        self.picture.show("quorum", advice)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from deploy.advice import hardway
 from deploy.bringup import applied
 from deploy.plan.state import State
 from deploy.topology import Topology
@@ -26,7 +27,7 @@ class Tracing:
         """Explain why a cluster that collects no traces does not, and how to change that."""
         if endpoint := self.topology.tracing_endpoint:
             return f"This cluster sends its traces to `{endpoint}`, so the console cannot show them."
-        steps = "run `hardway down` and then `hardway up --tracing`"
+        steps = f"run `{hardway('down')}` and then `{hardway('up --tracing')}`"
         if file := applied.named_file(self.state.root):
-            steps = f"set `tracing: true` in `{file}`, and run `hardway down` and then `hardway up`"
+            steps = f"set `tracing: true` in `{file}`, and run `{hardway('down')}` and then `{hardway('up')}`"
         return f"This cluster collects no traces. To collect them, {steps}."

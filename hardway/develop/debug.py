@@ -12,6 +12,7 @@ from pathlib import Path
 from componentbase import linux
 from deploy import systemd
 from deploy.access import code
+from deploy.advice import hardway
 from deploy.bringup.plan import Plan
 from deploy.gateway.plan import ACCOUNTS_VARIABLE
 from deploy.hosts import launch
@@ -55,7 +56,9 @@ def run(plan: Plan, name: str, host: Host | None, port: int) -> int:
 
 def _choose_instance(plan: Plan, name: str, host: Host | None) -> Instance:
     if name in placement.IN_ADDONS:
-        raise ValueError(f"debug: {name} runs only in pods; use `hardway restart {name}` to apply your edits")
+        raise ValueError(
+            f"debug: {name} runs only in pods; use `{hardway('restart', name)}` to apply your edits"
+        )
     instances = placement.find(plan, name, host)
     # With static pods the controllers run kubelets too, but prefer a worker, where users' pods run.
     on_workers = [instance for instance in instances if instance.host.role == "worker"]

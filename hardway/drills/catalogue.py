@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 
 from apimachinery.userfiles.shapes import suggestion
+from deploy.advice import hardway
 from hardway.drills.schema import Drill, DrillError, load
 
 SHIPPED = Path(__file__).parent / "shipped"
@@ -36,5 +37,5 @@ def find(word: str) -> Drill:
     if os.sep in word or word.lower().endswith(ENDINGS):
         return load(Path(word).expanduser())
     raise DrillError(
-        f"there is no drill named {word!r}{suggestion(word, known) or '; see `hardway drill list`'}"
+        f"there is no drill named {word!r}{suggestion(word, known) or f'; see `{hardway("drill list")}`'}"
     )

@@ -15,6 +15,7 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy.access import readiness
 from deploy.access.api import MERGE, Api, APIError, Unreachable
+from deploy.advice import hardway
 from deploy.plan.state import State
 from deploy.topology import Topology
 from hardway.drills import hostfiles, needs
@@ -84,7 +85,7 @@ def refuse_unfit(topology: Topology, state: State, drill: Drill) -> None:
     if missing := needs.unmet(drill.needs, topology):
         raise DrillError(f"the drill {drill.name} needs {'; and '.join(missing)}")
     if not state.router_netns.exists():
-        raise DrillError("the cluster is down: `hardway up` starts it")
+        raise DrillError(f"the cluster is down: `{hardway('up')}` starts it")
 
 
 def prepare(topology: Topology, state: State, drill: Drill, stem: str = NAMESPACE) -> tuple[Run, str]:
@@ -95,7 +96,7 @@ def prepare(topology: Topology, state: State, drill: Drill, stem: str = NAMESPAC
     """
     if problem := wait(lambda: health_problem(topology, state), HEALTH_TIMEOUT):
         raise DrillError(
-            f"a drill needs a healthy cluster, and this one is not ({problem}): try `hardway up`"
+            f"a drill needs a healthy cluster, and this one is not ({problem}): try `{hardway('up')}`"
         )
     with _api(state) as api:
         taken = {each["metadata"]["name"] for each in api.get("/api/v1/namespaces")["items"]}
@@ -117,7 +118,7 @@ def prepare(topology: Topology, state: State, drill: Drill, stem: str = NAMESPAC
             f"Pods may be evicted, and no controller would recreate these pods: {', '.join(bare[worker])}."
         )
     executor = Executor(topology, state, next(name for name in names if name not in taken), worker)
-    return Run(executor, drill), executor.fill(" ".join(risks))
+    return Run(executor, drill), executor.prose(" ".join(risks))
 
 
 class Memory(TypedDict):
@@ -177,7 +178,7 @@ class Run:
         """
         result = self._check_goals()
         for goal, step in () if result.unmet else self.drill.experiments.items():
-            self.on_experiment(self.executor.fill(goal))
+            self.on_experiment(self.executor.prose(goal))
             if (result := self._extend(result, goal, step, EXPERIMENT_TIMEOUT)).unmet:
                 return replace(result, is_final=True)
         return result
@@ -191,7 +192,7 @@ class Run:
 
     def _extend(self, earlier: CheckResult, goal: str, step: Step, timeout: float) -> CheckResult:
         """Run the step of one more goal, and return the earlier result with that goal added."""
-        goal = self.executor.fill(goal)
+        goal = self.executor.prose(goal)
         for host in self.executor.hosts(step.place):
             exit_code, output = self.executor.attempt(step.script, host, timeout)
             if exit_code:
@@ -220,8 +221,8 @@ class Run:
         hosts = [executor.access(host) for host in executor.topology.hosts if host.name in saved]
         if down := [host.host for host in hosts if not host.is_up()]:
             raise DrillError(
-                f"hosts are down ({', '.join(down)}): start them with `hardway up`, which may fail because "
-                "of the drill. Then run `hardway drill reset` again"
+                f"hosts are down ({', '.join(down)}): start them with `{hardway('up')}`, which may fail "
+                f"because of the drill. Then run `{hardway('drill reset')}` again"
             )
         for host in hosts if on_hosts else ():
             hostfiles.restore_files(host, saved[host.host], aside)
@@ -270,4 +271,6 @@ class Run:
                     )
             except (Unreachable, APIError) as error:
                 return "" if isinstance(error, APIError) and error.code == 404 else f"API: {error}"
-        return f"the namespace {name} is still being deleted; `hardway why namespace/{name}` shows why"
+        return (
+            f"the namespace {name} is still being deleted; `{hardway('why', f'namespace/{name}')}` shows why"
+        )

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import interrupts
+from deploy import advice
 from deploy.access.host import LocalHost
 from deploy.hostkinds import local_access_to
 from deploy.hosts.access import kill_group
@@ -78,6 +79,10 @@ class Executor:
         """Replace the drill's variables in a text or script with their values."""
         values = self.variables(host)
         return VARIABLE.sub(lambda match: values.get(match[1] or match[2], match[0]), text).strip()
+
+    def prose(self, text: str) -> str:
+        """Fill in a text for the learner, whose commands must select this cluster."""
+        return advice.filled(self.fill(text))
 
     def _command(self, script: str, host: Host) -> list[str]:
         variables = self.variables(host)

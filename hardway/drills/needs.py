@@ -6,6 +6,7 @@ import shutil
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
+from deploy import advice
 from deploy.system import rootless
 from deploy.topology import Topology
 
@@ -65,7 +66,7 @@ NEEDS: Mapping[str, Need] = {
         "a kubeadm cluster on bare hosts (`bare up --kubeadm`)",
         lambda topology: topology.is_bare and topology.has_static_pods,
     ),
-    "not-bare": Need("a cluster from `hardway up`, not bare hosts", lambda topology: not topology.is_bare),
+    "not-bare": Need("a cluster from `up`, not bare hosts", lambda topology: not topology.is_bare),
     "2-workers": _hosts(2, "worker"),
     "1-controller": Need("a single controller", lambda topology: len(topology.by_role("controller")) == 1),
     "3-controllers": _hosts(3, "controller"),
@@ -84,4 +85,5 @@ def unmet(needs: Iterable[str], topology: Topology) -> list[str]:
         names = ["not-bare"] if set(names) & NOT_ON_BARE_HOSTS else ["kubeadm", *names]
     elif "kubeadm" in names:
         names = [*ALWAYS, "kubeadm"]  # meeting the other requirements would not help
-    return [NEEDS[name].words for name in dict.fromkeys(names) if not NEEDS[name].is_met(topology)]
+    needed = (NEEDS[name] for name in dict.fromkeys(names))
+    return [advice.filled(need.words) for need in needed if not need.is_met(topology)]

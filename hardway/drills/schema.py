@@ -9,6 +9,7 @@ from pathlib import Path
 
 from apimachinery.userfiles.nodes import Invalid, Node, below, reading
 from apimachinery.userfiles.shapes import Choice, Field, ListOf, MapOf, Record, Text, Whole, unknown
+from deploy.advice import hardway
 from hardway.drills.needs import NEEDS
 
 FORMAT = 2
@@ -128,6 +129,6 @@ def load(file: Path, name: str = "") -> Drill:
     with reading(file, DrillError) as root:
         fields = FILE.read(root, "")
         if fields["why"] and not fields["object"]:
-            raise Invalid("why", "needs `object`, the object that `hardway why` is asked about")
+            raise Invalid("why", f"needs `object`, the object that `{hardway('why')}` is asked about")
     breaks, proof, title = fields.pop("break"), fields.pop("proof"), fields.pop("title").strip()
     return Drill(name or file.stem, file, title=title, breaks=breaks, **fields, **proof)

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from deploy import ROOT
+from deploy.advice import hardway
 from deploy.plan.state import State
 from deploy.system import polling
 from deploy.topology import Topology
@@ -211,7 +212,7 @@ def execute(
             break
         else:
             for sentence in check(lab):
-                fault = Fault(lab, Command(0, WORKSTATION, f"hardway lab check {lab.name}"), "", sentence)
+                fault = Fault(lab, Command(0, WORKSTATION, hardway("lab check", lab.name)), "", sentence)
                 record.faults.append(fault)
                 say(f"DIFFERENCE {fault}")
         record.seconds = time.monotonic() - started

@@ -9,6 +9,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from deploy import systemd
+from deploy.advice import hardway
 from deploy.hosts.edits import Edits
 from deploy.plan.folder import RESTORED
 from deploy.plan.steps import STEPS
@@ -56,7 +57,7 @@ def refuse_other_topology(root: Path) -> None:
     if is_half_built(root):
         raise ValueError(
             f"{root} contains an unfinished lab cluster, whose hosts and settings must not change. "
-            "Plain `hardway up` starts its hosts, and `hardway lab 12` does the remaining labs"
+            f"Plain `{hardway('up')}` starts its hosts, and `{hardway('lab 12')}` does the remaining labs"
         )
 
 
@@ -78,8 +79,8 @@ def refuse_foreign(root: Path) -> None:
     """Raise ValueError if this folder holds a cluster from `hardway up`, or the labs were begun elsewhere."""
     if is_foreign(root):
         raise ValueError(
-            f"lab: {root} contains a cluster from `hardway up`, whose keys the labs would replace. "
-            f"Stop it with `hardway down`, which keeps its data. Then type {ENTER}: "
+            f"lab: {root} contains a cluster from `{hardway('up')}`, whose keys the labs would replace. "
+            f"Stop it with `{hardway('down')}`, which keeps its data. Then type {ENTER}: "
             "this gives the labs their own state folder"
         )
     is_default = root == statedir.state(DEFAULT_NAME).resolve()
@@ -92,15 +93,15 @@ def refuse_change(root: Path) -> None:
     refuse_foreign(root)
     if is_made_by_up(root):
         raise ValueError(
-            f"lab: `hardway up` has completed the cluster in {root}, so only `hardway up` starts it now. "
-            "To begin the labs again, delete it with `hardway clean`"
+            f"lab: `{hardway('up')}` has completed the cluster in {root}, so only `{hardway('up')}` starts "
+            f"it now. To begin the labs again, delete it with `{hardway('clean')}`"
         )
 
 
 def how_to_resume(root: Path) -> str | None:
     """Return advice on how to restart the stopped lab hosts, or None if the labs have no hosts."""
     if is_built_by_hand(root):
-        return "`hardway lab hosts` restarts the lab hosts and keeps all your work"
+        return f"`{hardway('lab hosts')}` restarts the lab hosts and keeps all your work"
     if root == statedir.state(DEFAULT_NAME).resolve() and is_built_by_hand(default_folder()):
         return f"to use the lab hosts, first type {ENTER}"
     return None

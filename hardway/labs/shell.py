@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 from deploy import ROOT
+from deploy.advice import hardway
 from deploy.plan.state import State
 from deploy.topology import DEFAULT_NAME
 from hardway.labs import ownstate, text
@@ -96,7 +97,9 @@ def environment(chosen: Path | None) -> tuple[str, str]:
     """
     lines, warning = [], ""
     if chosen is not None and ownstate.is_foreign(chosen) and chosen.absolute() != ownstate.default_folder():
-        warning = f"{chosen} has a cluster from `hardway up`, so the labs use {ownstate.default_folder()}"
+        warning = (
+            f"{chosen} has a cluster from `{hardway('up')}`, so the labs use {ownstate.default_folder()}"
+        )
         lines.append("unset HARDWAY_TOPOLOGY")
         chosen = None
     state = State(DEFAULT_NAME, chosen.absolute() if chosen else ownstate.default_folder())

@@ -30,6 +30,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from deploy import ROOT
+from deploy.advice import hardway
 from hardway.labs import course
 
 DIRECTORY = ROOT / "docs" / "labs"
@@ -216,7 +217,7 @@ def select(word: str) -> list[Lab]:
     """Return the labs that a command-line argument selects (`course.named`). Raises ValueError if none."""
     names = [entry.name for entry in course.named(word)]
     if not names:
-        raise ValueError(f"lab: there is no lab {word!r}. `hardway lab list` shows their names")
+        raise ValueError(f"lab: there is no lab {word!r}. `{hardway('lab list')}` shows their names")
     return [lab for lab in load() if lab.name in names]
 
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from apimachinery import objects as o
 from apimachinery.api import Pod
 from apimachinery.ipfamilies import host_port
+from deploy.advice import kubectl
 from deploy.bringup.finding import Finding, Topic
 from deploy.hosts.inspection import NO_SUCH_NAME, NOT_TRIED, OK, REFUSED, Attempt, Reply
 from deploy.topology import Topology
@@ -206,7 +207,8 @@ def _dns_cause(seen: Observation, query: Connection) -> Finding:
         fix = "Correct `clusterDNS` in the kubelet's configuration, restart it, and delete the pod."
         return Finding(Topic.DNS, source.host, text, fix)
     if is_answered:
-        fix = "See `kubectl -n kube-system get configmap coredns -o yaml`, and the logs of the DNS pods."
+        corefile = kubectl("-n kube-system get configmap coredns -o yaml")
+        fix = f"See `{corefile}`, and the logs of the DNS pods."
         return Finding(Topic.DNS, "", f"the DNS server responds, but {symptom}", fix)
     to_server = replace(query, target=End("", server))
     fix = names.see_why("service", "kube-system/kube-dns")

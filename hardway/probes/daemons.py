@@ -9,6 +9,7 @@ from dataclasses import replace
 from deploy.access.control import RESERVED
 from deploy.access.host import HOST_ERRORS, ClusterHost
 from deploy.access.unitstatus import UnitStatus
+from deploy.advice import hardway
 from deploy.bringup.finding import Finding, Topic
 from deploy.systemd import OUR_NAMES, REAL_NAMES
 from hardway.probes import health
@@ -59,9 +60,9 @@ def real_name(unit: str) -> str:
 
 def not_running(host: str, unit: str, unit_state: str, last_words: str = "") -> Finding:
     text = f"{real_name(unit)} does not run (its state is {unit_state})"
-    fix = f"Run `hardway start {host} {unit}`."
+    fix = f"Run `{hardway('start', host, unit)}`."
     if last_words:
-        text, fix = f"{text}: {last_words}", f"Read `hardway logs {host} {unit}`."
+        text, fix = f"{text}: {last_words}", f"Read `{hardway('logs', host, unit)}`."
     return Finding(Topic.DAEMON, host, text, fix, OUR_NAMES.get(unit, unit))
 
 
@@ -73,7 +74,7 @@ def problems(layout: Layout, seen: HostUnits, facts: HostFacts | None = None) ->
     elif seen.is_unknown:
         text, fix = (
             f"the host could not be reached ({seen.cause})",
-            "If a fault was injected, run `hardway chaos undo`.",
+            f"If a fault was injected, run `{hardway('chaos undo')}`.",
         )
         if not layout.is_local:
             fix = f"Check that ssh can log in to {seen.host.machine}. The daemons there may work well."
@@ -94,8 +95,10 @@ def _out_of_service(layout: Layout, access: ClusterHost, unit: UnitStatus) -> Fi
         count = LINES_OF_A_START if unit.is_crashing else LAST_LINES
         last_words = last_complaint(log_end(access, unit.name), count)
     finding = not_running(access.host, unit.name, state_of(unit), last_words)
-    fix = layout.unit_fix or ("" if unit.supervised else layout.unsupervised_fix)
-    return replace(finding, fix=fix.format(host=access.host, unit=unit.name)) if fix else finding
+    if not layout.can_start_units:
+        return replace(finding, fix=hardway("logs", access.host, unit.name))
+    fix = "" if unit.supervised else layout.unsupervised_fix
+    return replace(finding, fix=fix) if fix else finding
 
 
 def _idle(access: ClusterHost, facts: HostFacts, unit: UnitStatus) -> Finding | None:
@@ -106,7 +109,7 @@ def _idle(access: ClusterHost, facts: HostFacts, unit: UnitStatus) -> Finding | 
     host, name, ours = facts.host, unit.name, OUR_NAMES.get(unit.name, unit.name)
     processes = [each for each in facts.processes if each.session == unit.pid]
     if any(each.is_stopped and each.pid == unit.pid for each in processes):
-        fix = f"Run `hardway chaos undo`, or `hardway exec {host} -- kill -CONT {unit.pid}`."
+        fix = f"Run `{hardway('chaos undo')}`, or `{hardway('exec', host, '--', 'kill', '-CONT', unit.pid)}`."
         return Finding(Topic.DAEMON, host, f"{real_name(name)} is paused by a signal", fix, ours)
     is_silent = processes and not any(each.ports for each in processes)
     # The kernel truncates process names, and our daemons are named "python" until their imports finish.
@@ -117,5 +120,8 @@ def _idle(access: ClusterHost, facts: HostFacts, unit: UnitStatus) -> Finding | 
     if (process := process_of(access, unit)) and WITHOUT_PORTS.intersection(process.argv):
         return None
     text = f"{real_name(name)} listens on no port; its unit runs the program {processes[0].name}"
-    fix = f"Read `hardway logs {host} {name}`, and `hardway exec {host} -- systemctl cat {name}`."
+    fix = (
+        f"Read `{hardway('logs', host, name)}`, and "
+        f"`{hardway('exec', host, '--', 'systemctl', 'cat', name)}`."
+    )
     return Finding(Topic.DAEMON, host, text, fix, name)

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
 from componentbase import tlsutil
 from deploy.access import etcdmember
+from deploy.advice import hardway
 from deploy.bare import installed
 from deploy.gateway.plan import router_host
 from deploy.hosts import solo
@@ -19,8 +20,14 @@ from deploy.topology import Host, Topology
 
 EtcdClient = Callable[[Host], tuple[str, ssl.SSLContext | None]]
 KUBEADM_ETCD_FILES = ("ca.crt", "healthcheck-client.crt", "healthcheck-client.key")
-START_HOSTS = "`hardway chaos undo` ends a fault, and `hardway up` starts the hosts that are down."
-NEXT_STEP_OF_LAB_00 = "`hardway lab check 00` names the next step."
+
+
+def _start_hosts() -> str:
+    return f"`{hardway('chaos undo')}` ends a fault, and `{hardway('up')}` starts the hosts that are down."
+
+
+def next_step_of_lab_00() -> str:
+    return f"`{hardway('lab check 00')}` names the next step."
 
 
 @dataclass(frozen=True)
@@ -34,9 +41,9 @@ class Layout:
     is_local: bool = True  # true if the hosts run on this machine
     has_our_certificates: bool = True
     dns_deployment: str = "clusterdns"
-    host_fix: str = START_HOSTS
-    unit_fix: str = ""  # replaces the advice to use `hardway start`. It may contain {host} and {unit}
-    unsupervised_fix: str = ""  # like `unit_fix`, for daemons that no service manager runs
+    host_fix: str = field(default_factory=_start_hosts)
+    can_start_units: bool = True  # false if `hardway start` does not work on these hosts
+    unsupervised_fix: str = ""  # replaces the advice to use it, for daemons that no service manager runs
 
 
 def layout_of(topology: Topology, state: State) -> Layout:
@@ -50,12 +57,12 @@ def layout_of(topology: Topology, state: State) -> Layout:
             partial(_users_etcd, state),
             has_our_certificates=False,
             dns_deployment="coredns",
-            host_fix="hardway bare up",
-            unit_fix="hardway logs {host} {unit}",
+            host_fix=hardway("bare up"),
+            can_start_units=False,
         )
     if solo.is_its_topology(topology):  # the other hosts in this topology are never started
         admin = state.host(solo.NAME) / ADMIN.lstrip("/")
-        return Layout([solo.HOST], admin, api_host=solo.HOST, unsupervised_fix=NEXT_STEP_OF_LAB_00)
+        return Layout([solo.HOST], admin, api_host=solo.HOST, unsupervised_fix=next_step_of_lab_00())
     return Layout([*topology.hosts, router_host(topology)], state.kubeconfig, partial(_our_etcd, state))
 
 

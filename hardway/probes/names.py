@@ -9,16 +9,17 @@ from dataclasses import replace
 from apimachinery import objects as o
 from apimachinery import selectors
 from apimachinery.api import Pod, Service
+from deploy.advice import hardway
 from deploy.bringup.finding import Finding, Topic
 from hardway.probes.snapshot import Snapshot
 
-SEE_WHY = re.compile(r"See `hardway why (\S+) -n (\S+)`\.")  # `why` follows such advice itself
+SEE_WHY = re.compile(r"See `hardway (?:--[^`]+ )?why (\S+) -n (\S+)`\.")  # `why` follows such advice itself
 
 
 def see_why(kind: str, key: str) -> str:
     """Return advice that refers to the diagnosis of another object, whose key is `namespace/name`."""
     namespace, _, name = key.partition("/")
-    return f"See `hardway why {kind}/{name} -n {namespace}`."
+    return f"See `{hardway('why', f'{kind}/{name}', '-n', namespace)}`."
 
 
 def service_named(objects: Snapshot, zone: str, namespace: str, name: str) -> Service | None:

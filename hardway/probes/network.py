@@ -8,6 +8,7 @@ from ipaddress import ip_address, ip_interface, ip_network
 from typing import Any, NamedTuple
 
 from apimachinery.nodenetwork import Network
+from deploy.advice import hardway
 from deploy.bringup.finding import Finding, Topic
 from deploy.hosts.network import BRIDGE as ROUTER_BRIDGE
 from hardway.probes.facts import HostFacts
@@ -18,14 +19,14 @@ POD_BRIDGE = "cni0"
 OUR_LINKS = ("eth0", POD_BRIDGE, ROUTER_BRIDGE, TUNNEL)
 
 
-def _on(facts: HostFacts, command: str) -> str:
-    return f"`hardway exec {facts.host} -- {command}`"
+def _on(facts: HostFacts, *command: object) -> str:
+    return f"`{hardway('exec', facts.host, '--', *command)}`"
 
 
 def _switched_off(facts: HostFacts, name: str, effect: str) -> Finding | None:
     if facts.sysctls.get(name) != "0":
         return None
-    fix = f"Run {_on(facts, f'sysctl -w {name}=1')}."
+    fix = f"Run {_on(facts, 'sysctl', '-w', f'{name}=1')}."
     return Finding(Topic.SETTING, facts.host, f"{name} is 0, so {effect}", fix)
 
 
@@ -52,7 +53,7 @@ def links(facts: HostFacts, names: Collection[str] = OUR_LINKS) -> Iterator[Find
     for link in facts.links:
         name = link["ifname"]
         if name in names and "UP" not in link["flags"]:
-            fix = f"Run {_on(facts, f'ip link set {name} up')}."
+            fix = f"Run {_on(facts, 'ip', 'link', 'set', name, 'up')}."
             yield Finding(Topic.SETTING, facts.host, f"the link {name} is down", fix)
 
 
@@ -109,7 +110,7 @@ def pod_range(facts: HostFacts, cidr: str) -> Finding | None:
         address = ip_interface(f"{each['local']}/{each['prefixlen']}")
         if address.version == wanted.version and not address.is_link_local and address.ip not in wanted:
             text = f"{config.bridge} has the address {address}, outside the node's podCIDR {wanted}"
-            command = _on(facts, f"ip address del {address} dev {config.bridge}")
+            command = _on(facts, "ip", "address", "del", address, "dev", config.bridge)
             fix = f"No pod can start until you run {command}."
             return Finding(Topic.POD_RANGE, facts.host, text, fix)
     return None
@@ -144,11 +145,11 @@ def route(
     gateway = chosen.get("gateway", "")
     is_delivered = chosen.get("dev") and not gateway if start == owner else hosts[owner].has_address(gateway)
     if kind := chosen.get("type"):
-        fix = f"Run {_on(facts, f'ip route del {kind} ' + chosen['dst'])}."
+        fix = f"Run {_on(facts, 'ip', 'route', 'del', kind, chosen['dst'])}."
         return Finding(Topic.ROUTE, start, f"the route `{kind} {chosen['dst']}` stops packets to {what}", fix)
     if is_delivered or "nexthops" in chosen:
         return None
-    fix = f"See {_on(facts, 'ip route')}."
+    fix = f"See {_on(facts, 'ip', 'route')}."
     if chosen and chosen["dst"] != "default":
         way = f"via {gateway}" if gateway else f"to the link {chosen.get('dev')}"
         return Finding(

@@ -12,6 +12,7 @@ from apimachinery import nodenetwork
 from apimachinery import objects as o
 from apimachinery.api import Pod, Service
 from apimachinery.ipfamilies import host_port
+from deploy.advice import hardway
 from deploy.bringup.finding import Finding, Topic
 from deploy.hosts.inspection import NOT_TRIED, Attempt, Reply
 from deploy.topology import ROUTER, Topology
@@ -171,7 +172,8 @@ class Observation:
                 f"kube-proxy's rules forward {what} to {_listed(real)}, but the Service has {_listed(wanted)}"
             )
         fix = (
-            f"Restart kube-proxy to rewrite its rules: `hardway exec {node} -- systemctl restart kube-proxy`."
+            f"Restart kube-proxy to rewrite its rules: "
+            f"`{hardway('exec', node, '--', 'systemctl', 'restart', 'kube-proxy')}`."
         )
         is_harmful = not real or not real <= wanted
         yield self._blame(Finding(Topic.SERVICE_RULES, node, text, fix, PROXY, is_harmful), PROXY)

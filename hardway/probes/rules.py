@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from ipaddress import IPv4Address
 from typing import NamedTuple
 
+from deploy.advice import hardway
 from deploy.bringup.finding import Finding, Topic
 from hardway.probes.facts import HostFacts
 from kubeproxy import drift, nftables, policy
@@ -137,13 +138,13 @@ class Rules:
         for name, table in self.tables.items():
             rule = re.search(r"^\t\t(.*\b(?:drop|reject)\b.*)", table, re.MULTILINE)
             if rule and not _KNOWN_TABLE.fullmatch(name):
-                fix = f"See `hardway exec {host} -- nft list table {name}`."
+                fix = f"See `{hardway('exec', host, '--', 'nft', 'list', 'table', name)}`."
                 if re.search("chaos|fault_", name):
-                    fix = "Run `hardway chaos undo` to end all injected faults."
+                    fix = f"Run `{hardway('chaos undo')}` to end all injected faults."
                 text = f"the table {name} drops packets (`{rule[1][:120]}`)"
                 yield Finding(Topic.CONNECTION, host, text, fix, fatal=False)
         if rule := re.search(r"^(?::\w+ DROP|-A (?!KUBE-|CNI-).* -j (?:DROP|REJECT))", saved, re.MULTILINE):
-            fix = f"See `hardway exec {host} -- iptables-save`."
+            fix = f"See `{hardway('exec', host, '--', 'iptables-save')}`."
             yield Finding(
                 Topic.CONNECTION, host, f"iptables drops packets (`{rule[0][:120]}`)", fix, fatal=False
             )

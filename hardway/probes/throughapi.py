@@ -11,6 +11,7 @@ from apimachinery import objects as o
 from apimachinery.objects import AnyObject
 from componentbase.log import one_line
 from deploy.access.api import Api, APIError, Unreachable
+from deploy.advice import hardway, kubectl
 from deploy.bringup.finding import Finding, Topic
 from hardway.probes.hosts import AT_ONCE
 
@@ -45,7 +46,7 @@ def kubelets(api: Api, nodes: Iterable[AnyObject]) -> Iterator[Finding]:
             text = (
                 f"the API server cannot reach its kubelet, so `logs` and `exec` fail: {str(response)[:300]}"
             )
-            fix = f"Read `hardway logs {name} kubelet`."
+            fix = f"Read `{hardway('logs', name, 'kubelet')}`."
             yield Finding(Topic.CONNECTION, name, " ".join(text.split()), fix, "kubelet")
 
 
@@ -64,6 +65,6 @@ def corefile(api: Api, pods: Iterable[AnyObject]) -> list[Finding] | None:
     for each in responses:
         if error := each.get("error"):
             text = f"the Corefile was rejected, and the {each.get('inForce')} one is in use: {error}"
-            fix = f"Correct it: `kubectl -n {SYSTEM} edit configmap {COREFILE}`."
+            fix = f"Correct it: `{kubectl('-n', SYSTEM, 'edit', 'configmap', COREFILE)}`."
             return [Finding(Topic.DNS, "", one_line(text), fix)]
     return [] if responses else None

@@ -7,6 +7,7 @@ import datetime
 import re
 from pathlib import Path
 
+from deploy.advice import hardway
 from deploy.bringup.finding import Finding, Topic
 from pki.errors import PKIError
 
@@ -31,13 +32,16 @@ def expired(pki: Path, stems: list[str], now: datetime.datetime) -> Finding | No
     if not problems:
         return None
     others = f" and {len(problems) - 1} more" if problems[1:] else ""
-    fix = "Check the machine's clock, then run `hardway up`, which renews certificates and keeps all data."
+    fix = (
+        f"Check the machine's clock, then run `{hardway('up')}`, which renews certificates and keeps all "
+        f"data."
+    )
     return Finding(Topic.CERTIFICATES, "", f"a certificate ({problems[0]}){others} cannot be used", fix)
 
 
 def refused(host: str, daemon: str, error: str) -> Finding:
     fix = (
-        "`hardway chaos undo` ends injected faults. `hardway up` renews certificates that you have not "
-        "edited, and `hardway pki status` lists them."
+        f"`{hardway('chaos undo')}` ends injected faults. `{hardway('up')}` renews certificates that you "
+        f"have not edited, and `{hardway('pki status')}` lists them."
     )
     return Finding(Topic.CERTIFICATES, host, f"TLS with {daemon} failed: {error}", fix)

@@ -17,6 +17,7 @@ from apimachinery.leases import Leadership
 from componentbase.log import one_line
 from deploy.access import probes
 from deploy.access.host import HOST_ERRORS, ClusterHost
+from deploy.advice import hardway
 from deploy.bringup.finding import Finding, Topic, not_checked
 from deploy.hostkinds import Chooser
 from deploy.hosts import staticpods
@@ -123,7 +124,7 @@ def leaderless(
             if process and leadership.is_overdue(process.seconds) and _elects(process.argv):
                 host, silence = seen.host.name, leadership.silence
                 detail = f"{host}: {daemon} runs, but nobody has renewed its lease for {silence:.0f} s"
-                yield Finding(Topic.HEALTH, "", detail, f"hardway logs {host} {name}")
+                yield Finding(Topic.HEALTH, "", detail, hardway("logs", host, name))
 
 
 def _elects(argv: Sequence[str]) -> bool:
@@ -157,4 +158,4 @@ def exceptions(topology: Topology, state: State, chooser: Chooser) -> Iterator[F
 
 
 def _logs(instance: Instance) -> str:
-    return f"hardway logs {instance.host.name} {instance.name}"
+    return hardway("logs", instance.host.name, instance.name)

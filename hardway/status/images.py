@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Iterable
 
+from deploy.advice import hardway
 from deploy.bringup import diagnostics
 from deploy.bringup.finding import Finding, Topic
 from deploy.images import usage
@@ -13,7 +14,6 @@ from deploy.plan.state import State
 from deploy.topology import Topology
 from hardway.status.report import Row
 
-PRUNE = "hardway load --prune"
 # A disk is nearly full if less than a tenth of it is free, unless that is more than these bytes.
 AMPLE = 10 << 30
 
@@ -45,9 +45,11 @@ def _rows(topology: Topology, state: State) -> list[Row]:
     untagged, every = (unusedimages.unused(found, mentioned, tagged=tagged) for tagged in (False, True))
     rows: list[Row] = []
     if untagged.chosen:
-        rows.append(("without a tag", str(len(untagged.chosen)), megabytes(untagged.size()), PRUNE))
+        rows.append(
+            ("without a tag", str(len(untagged.chosen)), megabytes(untagged.size()), hardway("load --prune"))
+        )
     if len(every.chosen) > len(untagged.chosen):
-        rows.append(("all", str(len(every.chosen)), megabytes(every.size()), f"{PRUNE} --all"))
+        rows.append(("all", str(len(every.chosen)), megabytes(every.size()), hardway("load --prune --all")))
     return rows
 
 
@@ -56,4 +58,5 @@ def nearly_full(path: str, free: int, total: int) -> list[Finding]:
     if free >= min(total // 10, AMPLE):
         return []
     text = f"the disk of {path} is {100 - 100 * free // total} % full: {free >> 20} MiB are free"
-    return [Finding(Topic.DISK, "", text, f"free some space there, for example with `{PRUNE}`", fatal=False)]
+    fix = f"free some space there, for example with `{hardway('load --prune')}`"
+    return [Finding(Topic.DISK, "", text, fix, fatal=False)]

@@ -18,6 +18,7 @@ from deploy.access.api import TIMEOUT as API_TIMEOUT
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.etcdmember import NO_LEADER, Member, MemberStatus
 from deploy.addons import leftout
+from deploy.advice import hardway
 from deploy.bringup import diagnostics, doctor, pressure, selection
 from deploy.bringup.finding import Finding, Topic, not_checked
 from deploy.gateway import urls
@@ -29,7 +30,7 @@ from deploy.systemd import OUR_NAMES
 from deploy.topology import API_PORT, ROUTER, Host, Topology
 from hardway.probes import throughapi, units
 from hardway.probes.daemons import log_end, problems, real_name
-from hardway.probes.layout import NEXT_STEP_OF_LAB_00, Layout, layout_of
+from hardway.probes.layout import Layout, layout_of, next_step_of_lab_00
 from hardway.probes.snapshot import Snapshot
 from hardway.probes.survey import Survey, survey
 from hardway.probes.units import HostUnits, works
@@ -68,7 +69,7 @@ class Inspector:
             return Api.from_kubeconfig(file)
         if not file.exists():
             raise ValueError(
-                f"{host.name} has no {ADMIN} yet, so there is no API to ask. {NEXT_STEP_OF_LAB_00}"
+                f"{host.name} has no {ADMIN} yet, so there is no API to ask. {next_step_of_lab_00()}"
             )
         api = Api.from_kubeconfig(file)
         # The `dial` of a local host returns a plain socket.
@@ -118,7 +119,7 @@ class Inspector:
     def api_problems(self) -> list[Finding]:
         """Return why the API is not responding, root cause first, without retrying the failed request."""
         if self.layout.is_local and not self.state.router_netns.exists():
-            return [Finding(Topic.API, "", "the cluster is down", "`hardway up` starts it.")]
+            return [Finding(Topic.API, "", "the cluster is down", f"`{hardway('up')}` starts it.")]
         report = self._hosts()
         report.problems += self.expired()
         self._add_servers(report)
@@ -247,7 +248,8 @@ class Inspector:
                 Topic.API,
                 "",
                 f"the API server is ready on {ready}, so check the load balancer in front of it",
-                f"Read `hardway logs {host.name} haproxy`, and /etc/haproxy/haproxy.cfg on {host.name}.",
+                f"Read `{hardway('logs', host.name, 'haproxy')}`, and /etc/haproxy/haproxy.cfg on "
+                f"{host.name}.",
             )
             for host in self.topology.by_role("balancer")
             if ready
@@ -310,10 +312,10 @@ class Inspector:
             )
             if any(o.dig(each, "conditions", "ready") is not False for each in endpoints):
                 return []
-            fix = f"See `hardway why service/{name} -n {namespace}`."
+            fix = f"See `{hardway('why', f'service/{name}', '-n', namespace)}`."
             return [Finding(Topic.DNS, "", "the DNS Service has no ready pod", fix)]
         text = f"no Service has the address of cluster DNS, {address}"
-        return [Finding(Topic.DNS, "", text, "`hardway up` installs the DNS add-on.")]
+        return [Finding(Topic.DNS, "", text, f"`{hardway('up')}` installs the DNS add-on.")]
 
 
 def _unregistered(hosts: Sequence[HostUnits], nodes: Sequence[NodeStatus]) -> Iterator[Finding]:
@@ -321,7 +323,10 @@ def _unregistered(hosts: Sequence[HostUnits], nodes: Sequence[NodeStatus]) -> It
     for seen in hosts:
         name, unit = seen.host.name, seen.units.get("kubelet")
         if seen.host.role == "worker" and unit and works(unit) and all(each.name != name for each in nodes):
-            fix = f"A kubelet registers when it starts. Read `hardway logs {name} kubelet`, and restart it."
+            fix = (
+                f"A kubelet registers when it starts. Read `{hardway('logs', name, 'kubelet')}`, and "
+                f"restart it."
+            )
             yield Finding(Topic.NODE, name, "its kubelet runs, but the API has no Node with its name", fix)
 
 
@@ -351,7 +356,7 @@ def _failed_self_checks(report: Report) -> Iterator[Finding]:
         for name, unit in seen.units.items():
             problem = (report.self_checks or {}).get((host, name))
             if problem and works(unit) and not unit.is_crashing:
-                yield Finding(Topic.DAEMON, host, f"{name}: {problem}", f"hardway logs {host} {name}")
+                yield Finding(Topic.DAEMON, host, f"{name}: {problem}", hardway("logs", host, name))
 
 
 def _server_problems(members: Sequence[Member], servers: Sequence[ApiServer]) -> Iterator[Finding]:
@@ -367,11 +372,11 @@ def _server_problems(members: Sequence[Member], servers: Sequence[ApiServer]) ->
 def _server_problem(topic: Topic, host: str, unit: str, cause: str) -> Finding:
     if certificates.is_cause(cause):
         return certificates.refused(host, real_name(unit), cause)
-    return Finding(topic, host, f"{real_name(unit)} is not working: {cause}", f"hardway logs {host} {unit}")
+    return Finding(topic, host, f"{real_name(unit)} is not working: {cause}", hardway("logs", host, unit))
 
 
 def _node_problem(node: NodeStatus) -> Finding:
     detail = f"{node.name} is {node.state}"
     if node.message and not node.is_ready:
         detail += f": {node.message}"
-    return Finding(Topic.NODE, "", detail, f"hardway why node/{node.name}")
+    return Finding(Topic.NODE, "", detail, hardway("why", f"node/{node.name}"))

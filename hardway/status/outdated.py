@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from apimachinery import objects as o
 from deploy.access import code
 from deploy.access.control import Control, HostDown, Refused
+from deploy.advice import hardway
 from deploy.bringup.finding import Finding
 from deploy.gateway.plan import router_host
 from deploy.images import origins, usage
@@ -31,7 +32,7 @@ def _warning(name: str, files_by_host: Mapping[str, Sequence[str]]) -> Finding:
     files = sorted({file for files in files_by_host.values() for file in files})
     hosts = ", ".join(sorted(files_by_host))
     detail = f"{name} on {hosts} runs older code than is on disk: {summarize(files)} changed"
-    return Finding(TITLE, "", detail, f"hardway restart {name}", fatal=False)
+    return Finding(TITLE, "", detail, hardway("restart", name), fatal=False)
 
 
 def of_units(topology: Topology, state: State) -> list[Finding]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from deploy.access.etcdmember import Member
+from deploy.advice import hardway
 from deploy.bringup.finding import Finding, Topic
 from hardway.probes.units import HostUnits
 
@@ -25,14 +26,16 @@ def lost(members: Sequence[Member], hosts: Iterable[HostUnits]) -> Finding | Non
         return None
     if len(members) - len(silent) >= needed:
         cause = f"no member has a leader. {needed} of {len(members)} must reach each other to elect one"
-        steps = ["If this persists, check the network between them. `hardway chaos undo` ends all faults."]
+        steps = [
+            f"If this persists, check the network between them. `{hardway('chaos undo')}` ends all faults."
+        ]
     else:
         cause = (
             f"it needs {needed} of {len(members)} members, and there is no response from {', '.join(silent)}"
         )
         steps = [
             *dict.fromkeys(_fix(host, by_name.get(host)) for host in silent),
-            "If their data is lost, see `hardway restore --help`.",
+            f"If their data is lost, see `{hardway('restore --help')}`.",
         ]
     detail = f"etcd has no quorum: {cause}. So the API can neither read nor write; running pods go on"
     return Finding(Topic.ETCD, "", detail, " ".join(steps))
@@ -40,10 +43,10 @@ def lost(members: Sequence[Member], hosts: Iterable[HostUnits]) -> Finding | Non
 
 def _fix(host: str, seen: HostUnits | None) -> str:
     if seen and seen.is_down:
-        return "`hardway up` starts the hosts that are down."
+        return f"`{hardway('up')}` starts the hosts that are down."
     unit = seen.units.get(UNIT) if seen else None
     if unit is None:  # Hardway does not start this member, or cannot reach its host
         return f"Start etcd on {host}, or read its log there."
     if unit.is_stopped:
-        return f"Run `hardway start {host} {UNIT}`."
-    return f"Read `hardway logs {host} {UNIT}`, and `hardway chaos active` for faults."
+        return f"Run `{hardway('start', host, UNIT)}`."
+    return f"Read `{hardway('logs', host, UNIT)}`, and `{hardway('chaos active')}` for faults."

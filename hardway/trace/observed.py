@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 
 from apimachinery.api import Pod
 from apimachinery.ipfamilies import host_port
+from deploy.advice import hardway
 from deploy.bringup.finding import Finding, Topic
 from deploy.hosts.inspection import CONNECT_TIMEOUT, NOT_TRIED, OK, REFUSED
 from deploy.plan.state import State
@@ -76,7 +77,7 @@ def check_entrance(trace: Trace) -> None:
         socket.create_connection(trace.entrance, CONNECT_TIMEOUT).close()
     except OSError as error:
         trace.arrived, trace.differs_at = False, 1
-        trace.cause, trace.fix = f"{what} failed ({error})", "See `hardway status`."
+        trace.cause, trace.fix = f"{what} failed ({error})", f"See `{hardway('status')}`."
     else:
         trace.evidence.insert(0, f"observed: {what}: {OK}")
 

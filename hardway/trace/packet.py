@@ -26,6 +26,7 @@ from apimachinery.ipfamilies import host_port
 from apimachinery.objects import AnyObject
 from clusterdns.records import Records, Result, Status
 from deploy.access.host import HOST_ERRORS, ClusterHost
+from deploy.advice import hardway
 from deploy.gateway.plan import INTERFACE, LINK_LOCAL
 from deploy.topology import Topology
 from hardway.probes.connections import HOST_NAME
@@ -508,7 +509,7 @@ def follow(
     follower = _Follower(objects, topology, modes or {}, resolve, family, lookup)
     follower.family = follower.family_for(parse_end(target))
     if follower.family is IPV6 and topology.network.ipv6 is None:
-        raise TraceError("this cluster has no IPv6; `hardway up --ip-family dual` adds it")
+        raise TraceError(f"this cluster has no IPv6; `{hardway('up --ip-family dual')}` adds it")
     sender = follower.source(parse_end(source))
     try:
         wanted = follower.target(sender, parse_end(target))

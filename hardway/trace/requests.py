@@ -19,6 +19,7 @@ from controllers.ingress.annotations import NGINX
 from controllers.ingress.cache import Cache
 from controllers.ingress.matching import Request
 from controllers.ingress.model import Backend, Frontend, LoadBalancer, Rule, Upstream
+from deploy.advice import kubectl
 from deploy.bringup.finding import Finding, Topic
 from deploy.hosts.inspection import MAX_RESPONSE, NOT_TRIED, OK
 from hardway.probes import names, responses, survey
@@ -253,7 +254,7 @@ class _Test:
             return _finding(f"{self._pod} responds only if its certificate is not verified", fix)
         text = f"the proxy returns {front}, although {self._pod} returns {direct} to a direct request"
         proxy = self.route.proxy
-        log = f"`kubectl logs -n {o.namespace(proxy)} {o.name(proxy)}` shows the proxy's log."
+        log = f"`{kubectl('logs -n', o.namespace(proxy), o.name(proxy))}` shows the proxy's log."
         if front.status == 502 and "\r\n\r\n" not in direct.reply.text[:MAX_RESPONSE]:
             size = f"Its response headers are longer than {MAX_RESPONSE} bytes"
             fix = "Raise `proxy-buffer-size`." if filters.max_response_header else "Make them smaller."

@@ -10,6 +10,7 @@ from componentbase import log, tasks, version
 from componentbase.accounts import Accounts, new_socket
 from componentbase.flags import Flags
 from componentbase.portguard import Guard, own_users
+from deploy import advice
 from hardway.webui.headers import PAGE
 from hardway.webui.server import Relay, Static, run
 from kubeclient import transport
@@ -24,6 +25,7 @@ def declare_flags() -> Flags:
     flags.string("bind-address", LOOPBACK, "The address to listen on. Must be loopback with a kubeconfig.")
     flags.integer("port", 0, "The port to listen on, or 0 for any free port.")
     flags.string("libraries", "", "The folder with the page's JavaScript libraries. If unset, download them.")
+    flags.string("advice-for", "", "How the commands that the page shows select the cluster.")
     flags.integer("v", 0, "Log verbosity.", short="v")
     return flags
 
@@ -32,6 +34,7 @@ def main(argv: Sequence[str]) -> int:
     """Serve the web UI until SIGTERM or SIGINT. Returns the exit code, which is 2 for invalid flags."""
     values = declare_flags().parse(argv)
     log.setup("webui", values.v)
+    advice.select(advice.Cluster.decoded(values.advice_for))
     libraries = Path(values.libraries) if values.libraries else fetch_libraries()
     if not values.kubeconfig:
         return tasks.run(lambda: run(values.bind_address, values.port, lambda _: Static(libraries)))
@@ -43,7 +46,7 @@ def main(argv: Sequence[str]) -> int:
 
 def fetch_libraries() -> Path:
     """Return the browser libraries' folder. Downloads them if set-up has not, and exits if that fails."""
-    from deploy.system import browserlibs, pinned  # the add-on's image has the libraries, but not `deploy`
+    from deploy.system import browserlibs, pinned  # the add-on's image has the libraries, but not these
 
     try:
         return browserlibs.fetch()

@@ -26,13 +26,14 @@ from componentbase.http.stream import RawStream
 from componentbase.listening import server_address
 from componentbase.portguard import Guard
 from componentbase.tasks import Background, deadline, until_one_returns
+from deploy.advice import hardway, kubectl
 from hardway.webui import explain, files, headers, totals
 from hardway.webui.headers import PAGE
 from kubeclient.transport import Target
 
 CONSOLE_PORT = 8443  # the console's default port
 QUESTIONS = {explain.PATH: explain.respond, totals.PATH: totals.respond}
-SETTINGS = "settings"  # the path at which the page reads its default namespace
+SETTINGS = "settings"  # the path at which the page reads its default namespace and how commands begin
 JSON_HEADERS = {**files.HEADERS, "Content-Type": "application/json"}
 WAIT_TIMEOUT = 60.0
 """The timeout in seconds for a request's headers. Browsers open connections before they need them."""
@@ -60,7 +61,7 @@ class Static:
 
     def __init__(self, libraries: Path) -> None:
         self._site = files.Site(files.PAGE, libraries)
-        self._settings: dict[str, object] = {}
+        self._settings: dict[str, object] = {"hardway": hardway(), "kubectl": kubectl()}
 
     async def serve(self, client: Peer) -> None:
         """Read one request from a connection and respond to it."""
@@ -91,7 +92,7 @@ class Relay(Static):
         namespace: str = "",
     ) -> None:
         super().__init__(libraries)
-        self._settings = {"namespace": namespace, "hasConsole": True}
+        self._settings |= {"namespace": namespace, "hasConsole": True}
         self._target, self._guard = target, guard
         self._elsewhere = {"/": PAGE, f"{PAGE}console": f"http://127.0.0.1:{console_port}/"}
 
@@ -146,7 +147,7 @@ async def _respond_to_question(
         return Reply(411, b"the request needs a Content-Length")
     if int(length) > explain.MAX_BODY:
         return Reply(
-            413, f"the objects are larger than {explain.MAX_BODY >> 20} MiB; use `hardway why`".encode()
+            413, f"the objects are larger than {explain.MAX_BODY >> 20} MiB; use `{hardway('why')}`".encode()
         )
     body = bytearray()
     async with deadline(WAIT_TIMEOUT, "read the request body"):

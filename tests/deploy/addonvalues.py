@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from deploy import addons
+from deploy import addons, advice
 
 VALUES = {
     "CLUSTER_DNS": "10.32.0.10",
@@ -12,4 +12,5 @@ VALUES = {
     "METRICS_PORT": "4443",
     "CLUSTER_CA": "UEVN",
     **addons.storage_values(),
+    **addons.advice_values(advice.Cluster()),
 }

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from deploy import addons, topology
+from deploy import addons, advice, topology
 
 NETWORK = {
     "router": "10.0.0.1/24",
@@ -21,7 +21,7 @@ HOSTS = [
 DOCUMENT: dict[str, Any] = {"name": "far", "network": NETWORK, "hosts": HOSTS}
 FAR = topology.parse(DOCUMENT)
 VALUES = dict.fromkeys(("CLUSTER_DNS", "CLUSTER_DOMAIN", "DNS_IMAGE", "METRICS_PORT", "CLUSTER_CA"), "x")
-VALUES |= {"INGRESS_PORTS": "[]", **addons.storage_values()}
+VALUES |= {"INGRESS_PORTS": "[]", **addons.storage_values(), **addons.advice_values(advice.Cluster())}
 GOOD = {
     "machine": "x86_64",
     "libc": "glibc 2.41",

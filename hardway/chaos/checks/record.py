@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import math
-import shlex
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from deploy.advice import hardway
 from hardway.chaos.catalogue import Values
 from hardway.chaos.checks.cases import Tally
 from hardway.chaos.checks.counters import Counters
@@ -218,11 +218,10 @@ class Run:
     @property
     def replay(self) -> str:
         """Return the command line that repeats this run."""
-        words = ["hardway", "chaos", "run", self.scenario.file or self.scenario.name]
-        seed = ["--seed", str(self.seed)]
+        scenario, seed = self.scenario.file or self.scenario.name, ("--seed", self.seed)
         if self.simulated is None:
-            return shlex.join([*words, *seed])
-        return shlex.join([*words, "--simulate", *seed, *self.simulated.options])
+            return hardway("chaos run", scenario, *seed)
+        return hardway("chaos run", scenario, "--simulate", *seed, *self.simulated.options)
 
     def lasted(self, strike: Strike) -> Interval:
         """Return the interval from the start of a fault's injection until the fault was undone."""

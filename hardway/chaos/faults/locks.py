@@ -11,6 +11,7 @@ import fcntl
 from collections.abc import Collection, Iterator
 from typing import IO
 
+from deploy.advice import hardway
 from deploy.system import polling
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.faults.fault import FaultError
@@ -48,4 +49,4 @@ def held(cluster: Cluster, names: Collection[str], timeout: float = TIMEOUT) -> 
             if all(map(try_lock, files)):
                 yield
                 return
-    raise FaultError(f"another `hardway chaos` command has locked the same target for {timeout:g} s")
+    raise FaultError(f"another `{hardway('chaos')}` command has locked the same target for {timeout:g} s")

@@ -20,6 +20,7 @@ from typing import NamedTuple
 
 from apimachinery import atomicfile
 from componentbase import wellknown
+from deploy.advice import hardway
 from deploy.system import hostenvironment, polling
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.faults import daemons, disks, locks
@@ -146,7 +147,7 @@ class _Replacement:
         The member cannot be started with its usual flags until it has joined.
         """
         if not self._list().has_started:
-            raise FaultError(f"the new member has not joined; see `hardway logs {self._host} etcd`")
+            raise FaultError(f"the new member has not joined; see `{hardway('logs', self._host, 'etcd')}`")
 
 
 def replaced(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:

@@ -18,6 +18,7 @@ from collections.abc import Callable
 
 from apimachinery import errors
 from apimachinery import objects as o
+from deploy.advice import hardway
 from deploy.system import polling
 from hardway.chaos import active
 from hardway.chaos.checks.observed import Remark
@@ -85,7 +86,7 @@ def _undo_faults(cluster: Cluster, run: RunFile, warn: Warn) -> None:
     own = [each for each in active.recorded(cluster) if (each.owner, each.owner_started) == owner]
     for record, error in active.undo_each(cluster, own):
         if error is not None:
-            warn(Remark(None, f"`{record}` is still active ({error}). Run `hardway chaos undo`."))
+            warn(Remark(None, f"`{record}` is still active ({error}). Run `{hardway('chaos undo')}`."))
 
 
 async def _delete_namespaces(client: RestClient, run: RunFile, warn: Warn) -> None:

@@ -8,12 +8,13 @@ from functools import partial
 from pathlib import Path
 
 from deploy.access.readiness import refused
+from deploy.advice import hardway
 from deploy.bringup import doctor
 from deploy.bringup.plan import Plan
 from deploy.plan.steps import STEPS
 from hardway.labs import course, executor, ownstate, text
 from hardway.labs.check import commands, daemons, marks, results
-from hardway.labs.check.files import START_HOSTS
+from hardway.labs.check.files import start_hosts
 from hardway.labs.check.marks import DONE, RESULT, Mark
 from hardway.labs.check.verdict import Observations, Verdict
 from hardway.labs.check.walk import Walk
@@ -34,7 +35,7 @@ def check_lab(plan: Plan, lab: Lab, topology_file: Path, patience: float = 1.0) 
         if problems := [f"{one.topic}: {one}" for one in examined if not one.ok and one.fatal]:
             return problems
     elif lab.part == course.BUILD and (down := _hosts_that_are_down(plan)):
-        return [f"Lab {lab.name} cannot be checked: host {down[0]} is not up. {START_HOSTS}"]
+        return [f"Lab {lab.name} cannot be checked: host {down[0]} is not up. {start_hosts()}"]
     terminal, work = executor.Terminal(topology_file, plan.topology, plan.state), Work(plan)
 
     def examine(mark: Mark) -> Observations:
@@ -78,10 +79,10 @@ def _check_later_lab(work: Work, lab: Lab, walk: Walk) -> list[str]:
 def _why_no_api(work: Work, lab: Lab) -> list[str]:
     plan = work.plan
     if not any(plan.control(host).is_up() for host in plan.topology.hosts):
-        advice = ownstate.how_to_resume(plan.state.root) or "`hardway up` starts them"
+        advice = ownstate.how_to_resume(plan.state.root) or f"`{hardway('up')}` starts them"
         return [f"no host is up: {advice}"]
     if not plan.state.kubeconfig.exists():
-        return [f"the cluster is not built. `hardway lab {lab.name}` completes the earlier labs for you"]
+        return [f"the cluster is not built. `{hardway('lab', lab.name)}` completes the earlier labs for you"]
     if refusal := refused(lambda: work.api.get("/api/v1/namespaces/default")):
         return [f"the API fails: {refusal}", *daemons.out_of_service(work)]
     return []
@@ -93,7 +94,7 @@ def after_run(plan: Plan, lab: Lab, topology_file: Path) -> list[str]:
     A file or flag that differs from what `hardway up` would use counts as a problem here, not just as a hint.
     """
     # A page that runs the check itself may clean up afterwards.
-    checks_itself = any(f"hardway lab check {lab.name}" in block.text for block in lab.commands)
+    checks_itself = any(f" lab check {lab.name}" in block.text for block in lab.commands)
     lines = [] if checks_itself or lab.changes_code else check_lab(plan, lab, topology_file)
     with contextlib.closing(Work(plan)) as work:
         for mark in marks.from_lab(lab):

@@ -13,6 +13,7 @@ from componentbase.wellknown import API_PORT, ETCD_PORT
 from deploy.access import probes
 from deploy.access.api import APIError, collection_path, unless_gone
 from deploy.addons.table import ADDONS
+from deploy.advice import kubectl
 from deploy.topology import Host
 from hardway.labs.check import daemons
 from hardway.labs.check.crashes import last_words
@@ -165,7 +166,7 @@ def metrics(work: Work) -> Observations:
     try:
         work.api.get("/apis/metrics.k8s.io/v1beta1/nodes")
     except APIError as error:
-        fix = "`kubectl describe apiservice v1beta1.metrics.k8s.io` may say why"
+        fix = f"`{kubectl('describe apiservice v1beta1.metrics.k8s.io')}` may say why"
         yield Problem(f"the metrics API does not work: {error}", fix, may_pass=True)
     else:
         yield None

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from pathlib import PurePath
 
 from deploy import systemd
+from deploy.advice import hardway
 from deploy.plan import configs
 from deploy.systemd import services, unitfile
 from deploy.topology import Host
@@ -20,16 +21,19 @@ from hardway.labs.check.work import Work
 from hardway.labs.text import Lab
 
 TYPED = re.compile(r"^put \S+ (\S+)[^\n]* <<'EOF'\n(.*?)^EOF$", re.DOTALL | re.MULTILINE)
-START_HOSTS = "`hardway lab hosts` restarts the hosts and keeps all your work"
+
+
+def start_hosts() -> str:
+    return f"`{hardway('lab hosts')}` restarts the hosts and keeps all your work"
 
 
 def hosts(work: Work) -> Observations:
     """Check that each host is up and has the environment file that the service files read."""
     for host in work.plan.topology.hosts:
         if not work.plan.control(host).is_up():
-            yield Problem(f"host {host.name} is not up", START_HOSTS, is_absent=True)
+            yield Problem(f"host {host.name} is not up", start_hosts(), is_absent=True)
         elif not work.file(host, configs.HOST_ENV).exists():
-            yield Problem(f"{host.name}: {configs.HOST_ENV} is absent", "`hardway lab hosts` writes it")
+            yield Problem(f"{host.name}: {configs.HOST_ENV} is absent", f"`{hardway('lab hosts')}` writes it")
         else:
             yield None
 

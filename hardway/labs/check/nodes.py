@@ -11,6 +11,7 @@ from typing import Any
 
 from deploy.access import probes, readiness
 from deploy.access.api import APIError
+from deploy.advice import kubectl
 from deploy.bringup.finding import Finding
 from deploy.bringup.imagegoals import Building, ImageImport
 from deploy.gateway.plan import router_host
@@ -190,7 +191,7 @@ def dns(work: Work) -> Observations:
     name = f"kubernetes.default.svc.{settings.cluster_domain}"
     for host in work.plan.topology.nodes:
         if reason := probes.dns_problem(work.network(host), settings.cluster_dns, name):
-            fix = "`kubectl get pods --namespace=kube-system` shows the server's pods"
+            fix = f"`{kubectl('get pods --namespace=kube-system')}` shows the server's pods"
             yield Problem(f"{host.name}: cluster DNS does not respond: {reason}", fix, may_pass=True)
         else:
             yield None

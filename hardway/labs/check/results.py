@@ -61,7 +61,7 @@ def examine(work: Work, mark: Mark) -> Observations:
     except (Unreachable, APIError) as error:
         yield Problem(f"the API at {work.plan.topology.outside_server} fails: {error}", may_pass=True)
     except HOST_ERRORS as error:
-        yield Problem(str(error), files.START_HOSTS, may_pass=True)
+        yield Problem(str(error), files.start_hosts(), may_pass=True)
 
 
 def differences(work: Work, mark: Mark) -> list[str]:

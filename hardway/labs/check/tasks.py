@@ -10,6 +10,7 @@ import yaml
 
 from apimachinery import quantity
 from deploy.access import logs
+from deploy.advice import kubectl
 from hardway.labs.check import history
 from hardway.labs.check.verdict import Observations, Problem
 from hardway.labs.check.work import Work
@@ -97,7 +98,7 @@ def volume_grown(work: Work, name: str, size: str) -> Observations:
     record = f"{CSI_VOLUMES}/{claim['spec'].get('volumeName')}/volume.json"
     files = (work.file(host, record) for host in work.hosts_of("kubelet"))
     if not any(json.loads(file.read_bytes())["usable"] >= requested for file in files if file.exists()):
-        fix = f"`kubectl describe pvc {name}` may say why"
+        fix = f"`{kubectl('describe pvc', name)}` may say why"
         yield Problem("the driver has not expanded the volume", fix, may_pass=True)
     else:
         yield None

@@ -15,6 +15,7 @@ from componentbase.accounts import Accounts, new_socket
 from componentbase.http import server as http
 from componentbase.listening import listen
 from componentbase.portguard import Guard, own_users
+from deploy import advice
 from deploy.access.etcdmember import Member, MemberStatus
 from deploy.bringup import applied, clusters
 from deploy.plan import sizes
@@ -105,13 +106,11 @@ class Stage(contextlib.ExitStack):
         self.state.root.mkdir()
         self.faults = Faults()
 
-        def named(text: str) -> str:
-            return text.replace("hardway ", "hardway --name mine ")
-
+        advice.select(advice.Cluster(("--name", "mine")))
         cluster, no_api = Follower(LAB, self.state, self._connect), cast(RestClient, None)
-        self.sources = Sources(cluster, no_api, lambda: self.now, named)
+        self.sources = Sources(cluster, no_api, lambda: self.now)
         guard = Guard(Accounts(self.enter_context(new_socket())), own_users())
-        self._console = Console(self.sources, guard, libraries=fetch_libraries(), for_this_cluster=named)
+        self._console = Console(self.sources, guard, libraries=fetch_libraries())
         self._loop = self.enter_context(contextlib.closing(asyncio.new_event_loop()))
         thread = threading.Thread(target=self._loop.run_forever)
         thread.start()

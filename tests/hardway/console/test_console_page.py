@@ -186,12 +186,10 @@ def test_after_down_nothing_is_shown_as_healthy_and_no_internals_appear(stage: S
     assert re.findall(r"Errno|_ssl|Error|nonexistent|`", page.text("body")) == []
 
 
-def test_a_refusal_is_text_with_commands_for_this_cluster(stage: Stage, page: Page) -> None:
+def test_a_refusal_is_shown_as_it_is(stage: Stage, page: Page) -> None:
     stage.faults.refusal = "[Errno 2] <b>no</b> log; see `hardway logs controller-0 etcd`"
     page.click("#break button")
-    page.lists(
-        '[aria-label="Break it"] .problem', ["<b>no</b> log; see hardway --name mine logs controller-0 etcd"]
-    )
+    page.lists('[aria-label="Break it"] .problem', ["<b>no</b> log; see hardway logs controller-0 etcd"])
 
 
 def test_traces_appear_once_the_advice_has_been_followed(stage: Stage, page: Page) -> None:

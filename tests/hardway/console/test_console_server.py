@@ -78,7 +78,7 @@ def ask(
     fake: Fake, method: str, path: str, *, user: int = OWNER, base: str = HERE, **more: Any
 ) -> httpx.Response:
     guard = Guard(cast(Accounts, Kernel(user)), {OWNER})
-    console = Console(fake, guard, libraries=fetch_libraries(), for_this_cluster=str)
+    console = Console(fake, guard, libraries=fetch_libraries())
 
     async def asked() -> httpx.Response:
         transport = httpx.ASGITransport(console.app)

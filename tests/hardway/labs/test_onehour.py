@@ -93,7 +93,7 @@ def test_commands_for_a_whole_cluster_lead_to_the_check(
 ) -> None:
     clusters.write(tmp_path, solo.DOCUMENT)
     assert app.main(["--state", str(tmp_path), *line.split()]) != 0
-    assert "`hardway lab check 00`" in capsys.readouterr().err
+    assert f"`hardway --state {tmp_path} lab check 00`" in capsys.readouterr().err
 
 
 def test_status_lists_only_the_host_of_the_lab(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

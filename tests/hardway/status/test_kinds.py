@@ -13,7 +13,7 @@ from deploy.access.unitstatus import Phase, UnitStatus
 from deploy.bare import installed
 from deploy.hosts import solo
 from deploy.topology import Topology
-from hardway.probes.layout import NEXT_STEP_OF_LAB_00
+from hardway.probes.layout import next_step_of_lab_00
 from tests.hardway.status.world import World
 from tests.hardway.why import cluster
 
@@ -106,10 +106,10 @@ def test_the_daemons_of_lab_00_are_fixed_by_its_page(lab00: World) -> None:
     host.stop_unit("containerd")
     assert lab00.status()["fixes"] == {
         "solo: containerd does not run (its state is stopped)": "Run `hardway start solo containerd`.",
-        "solo: etcd does not run (its state is paused)": NEXT_STEP_OF_LAB_00,
+        "solo: etcd does not run (its state is paused)": next_step_of_lab_00(),
     }
     assert lab00.api.asked == []
-    assert [each.fix for each in lab00.inspector.api_problems()] == [NEXT_STEP_OF_LAB_00]
+    assert [each.fix for each in lab00.inspector.api_problems()] == [next_step_of_lab_00()]
     lab00.inspector.layout.kubeconfig.unlink()
     with pytest.raises(ValueError, match="no API to ask"):
         lab00.why("node/solo")

@@ -6,6 +6,7 @@ import { find, jsonPatch, mergePatch, NOT_FOUND, read, send, write } from "../co
 import { controllerOf, count, fullName, LAST_APPLIED, selectorOf } from "../core/facts.js";
 import { equal, without } from "../core/json.js";
 import { listPath, objectPath } from "../core/kinds.js";
+import { commandLine } from "../core/route.js";
 import { readList } from "../core/watch.js";
 
 const RESTARTED_AT = "kubectl.kubernetes.io/restartedAt";
@@ -29,7 +30,7 @@ async function readUnpaused(kind, object, verb) {
   if (!current.spec.paused) return current;
   const { name, namespace } = object.metadata;
   throw new Error(
-    `Cannot ${verb} a paused Deployment. Run \`kubectl rollout resume deployment/${name} -n ${namespace}\` first.`);
+    `Cannot ${verb} a paused Deployment. Run \`${commandLine("kubectl", `rollout resume deployment/${name} -n ${namespace}`)}\` first.`);
 }
 
 // kubectl scale

@@ -19,8 +19,12 @@ function parse(hash) {
 export const route = signal(parse(location.hash));
 addEventListener("hashchange", () => { route.value = parse(location.hash); });
 
-// What the page's server knows: the kubeconfig's namespace, and whether there is a link to the console.
+// What the page's server knows: the kubeconfig's namespace, whether there is a link to the console, and how commands
+// for this cluster begin.
 export const settings = signal({});
+
+// Returns a command line that selects this cluster. `program` is "hardway" or "kubectl".
+export const commandLine = (program, words) => `${settings.value[program] ?? program} ${words}`;
 
 // The selected namespace, or "" for all. The namespace box and all requests use this one value.
 export const namespace = computed(() => route.value.query.ns ?? settings.value.namespace ?? "");

@@ -5,7 +5,7 @@ import { Loaded, polling, useLive } from "shared/live.js";
 import { find, send, shorten, withQuery } from "../core/api.js";
 import { byId, pathOf, typed } from "../core/kinds.js";
 import { hasFinished } from "../core/pods.js";
-import { toObject } from "../core/route.js";
+import { commandLine, toObject } from "../core/route.js";
 import { useExplanations } from "../core/why.js";
 import { readable } from "../logs/buffer.js";
 import { ReferenceLink } from "./basics.js";
@@ -83,7 +83,7 @@ function LastLines({ cause: { object: pod, log } }) {
 
 // The page cannot test connections, so it never calls an object healthy.
 function NoFault({ explanation: { object: { kind, namespace, name }, checked, notChecked } }) {
-  const command = `hardway why ${kind.toLowerCase()}/${name}${namespace && ` -n ${namespace}`}`;
+  const command = commandLine("hardway", `why ${kind.toLowerCase()}/${name}${namespace && ` -n ${namespace}`}`);
   return html`
     <h2>The API shows no fault</h2>
     <p class="legend">
@@ -100,7 +100,8 @@ const Fault = ({ explanation: { object, cause, chain } }) => html`
   ${cause.advice && html`<p><${Prose} text=${cause.advice} /></p>`}
   ${/Probe$/.test(cause.field) && html`
     <p class="legend">
-      This page sees only the API. <code>hardway why</code> also repeats the probe, and shows where the program listens.
+      This page sees only the API. <code>${commandLine("hardway", "why")}</code> also repeats the probe, and shows where
+      the program listens.
     </p>`}
   ${cause.field && html`<${Remedy} cause=${cause} />`}
   ${chain.length > 1 ? html`<${Chain} steps=${chain} />` : html`<p><${Decider} step=${cause} /></p>`}

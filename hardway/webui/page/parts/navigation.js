@@ -4,7 +4,7 @@ import { useEffect, useRef } from "preact/hooks";
 import { html } from "shared/html.js";
 import { ThemeButton } from "shared/theme.js";
 import { byId, byName, listable, listPath } from "../core/kinds.js";
-import { link, namespace, route, settings } from "../core/route.js";
+import { commandLine, link, namespace, route, settings } from "../core/route.js";
 import { useList } from "../core/watch.js";
 import { announce } from "./basics.js";
 
@@ -57,7 +57,7 @@ export const Header = () => html`
     <${NamespaceBox} />
     <a class="button" href=${link("new")}>Create</a>
     ${settings.value.hasConsole && html`
-      <a class="button" href="console" target="_blank" title="Shows the hosts. Start it with: hardway console">
+      <a class="button" href="console" target="_blank" title="Shows the hosts. Start it with: ${commandLine("hardway", "console")}">
         Console
       </a>`}
     <${ThemeButton} />

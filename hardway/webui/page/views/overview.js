@@ -5,7 +5,7 @@ import { isForbidden, Loaded } from "shared/live.js";
 import { controllerOf, count, isSuspect, servedServices } from "../core/facts.js";
 import { byId, listPath, typed } from "../core/kinds.js";
 import { isWell, stateOf } from "../core/pods.js";
-import { namespace } from "../core/route.js";
+import { commandLine, namespace } from "../core/route.js";
 import { useList, useLists } from "../core/watch.js";
 import { useExplanations } from "../core/why.js";
 import { ReferenceLink, useTitle } from "../parts/basics.js";
@@ -134,7 +134,7 @@ export function Overview() {
       <${Loaded} live=${lists.get("pods")} what="the pods" empty="There are no pods.">${podSummary}<//>
       <${Faults} key=${namespace.value} lists=${lists} />
       <${Unchecked} lists=${lists} />
-      <p class="legend">This page sees only the API. <code>hardway why</code> also tries real connections.</p>
+      <p class="legend">This page sees only the API. <code>${commandLine("hardway", "why")}</code> also tries real connections.</p>
     <//>
     <${Section} title="Warnings"><${Warnings} lists=${lists} /><//>`;
 }
