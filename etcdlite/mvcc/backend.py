@@ -28,6 +28,7 @@ import lmdb
 
 from apimachinery import strictpath
 from apimachinery.atomicfile import sync_folder
+from componentbase import failures
 from etcdlite import measures
 from etcdlite.mvcc import mapped
 from etcdlite.mvcc.errors import DatabaseDamaged, DatabaseFull, DatabaseReplaced, SnapshotAborted
@@ -57,7 +58,25 @@ _DAMAGE: Final = (
 
 LOCAL_FAULTS: Final = (DatabaseDamaged, DatabaseReplaced, lmdb.Error, OSError, MemoryError)
 """Errors that one member alone can have while it reads or writes, whatever the request."""
+_MAX_READERS = 512
 _NEARLY_FULL: Final = 1 << 20  # free bytes; a file system keeps some for its own records
+
+
+def _reserve_lock_file(database: Path) -> None:
+    """Create LMDB's lock file with its space. LMDB maps it sparse, so a full disk would kill the process.
+
+    An existing file is not opened, because closing it would release this process's locks on it.
+    """
+    path = database.with_name(f"{database.name}-lock")
+    try:
+        with path.open("xb") as file:
+            os.fchmod(file.fileno(), 0o600)
+            if hasattr(os, "posix_fallocate"):
+                os.posix_fallocate(file.fileno(), 0, 64 * (_MAX_READERS + 2))  # the header has two slots
+    except OSError as error:  # LMDB itself reports any other problem
+        if failures.is_disk_full(error):
+            path.unlink(missing_ok=True)
+            raise OSError(error.errno, error.strerror, str(path)) from None
 
 
 def _is_out_of_space(error: BaseException, path: Path) -> bool:
@@ -164,13 +183,15 @@ class Backend:
             sync_folder(path.parent)
 
     def _open(self) -> None:
+        if self._lock:
+            _reserve_lock_file(self.path)
         try:
             self._env = lmdb.open(
                 str(self.path),
                 subdir=False,
                 map_size=self._map_bytes,
                 max_dbs=16,
-                max_readers=512,
+                max_readers=_MAX_READERS,
                 mode=0o600,
                 readonly=self._readonly,
                 lock=self._lock,
@@ -184,6 +205,8 @@ class Backend:
                 with contextlib.suppress(lmdb.NotFoundError):
                     self._tables[name] = self._env.open_db(name.encode(), create=False)
         except lmdb.Error as error:
+            if _is_out_of_space(error, self.path):
+                raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), str(self.path)) from error
             raise DatabaseDamaged(f"database {self.path.name}: {error}") from error
         self._env.reader_check()
 

@@ -54,7 +54,9 @@ def building(data_dir: Path) -> Iterator[Path]:
         yield folder
     except DatabaseFull as error:
         shutil.rmtree(folder)
-        raise ConfigurationError(f"{data_dir}: no space for the restored data") from error
+        raise ConfigurationError(
+            f"{data_dir}: no space for the restored data, because the disk is full"
+        ) from error
     except BaseException:
         shutil.rmtree(folder)
         raise

@@ -21,8 +21,12 @@ FAILURES = (ConfigurationError, DatabaseDamaged, DatabaseFull, WalCorrupt, OSErr
 """The errors of the tools. Each has a message for the user."""
 
 
+def restored_folder(given: argparse.Namespace) -> Path:
+    return Path(given.data_dir or f"{given.member}.etcd")
+
+
 def restore_snapshot(snapshot: Path, given: argparse.Namespace, layout: Layout) -> None:
-    data_dir = given.data_dir or Path(f"{given.member}.etcd")
+    data_dir = restored_folder(given)
     cluster = parse_cluster(given.initial_cluster)
     if given.initial_advertise_peer_urls:
         check_own_urls(cluster, given.member, given.initial_advertise_peer_urls.split(","))
