@@ -57,7 +57,8 @@ def run(cluster: Cluster, work: Callable[[Session], Awaitable[Run]], *, load: st
             return await work(Session(cluster, client, file))
 
     try:
-        return asyncio.run(main(runfiles.begin(cluster, load)))
+        with interrupts.on_stop_signals():  # restores the command's handlers, which asyncio removes
+            return asyncio.run(main(runfiles.begin(cluster, load)))
     except asyncio.CancelledError:
         raise KeyboardInterrupt from None
 
