@@ -12,9 +12,10 @@ from apimachinery.ipfamilies import host_port
 from deploy.advice import kubectl
 from deploy.bringup.finding import Finding, Topic
 from deploy.hosts.inspection import NO_SUCH_NAME, NOT_TRIED, OK, REFUSED, Attempt, Reply
-from deploy.topology import Topology
+from deploy.topology import API_PORT, Topology
 from hardway.probes import names
 from hardway.probes.observation import End, Observation
+from hardway.probes.rules import names_port
 from hardway.probes.snapshot import Snapshot
 from kubeproxy.family import of_address
 from kubeproxy.model import ServicePort
@@ -152,8 +153,8 @@ class Connection:
             return obstacle
         if denial := self.denial(seen):
             return replace(denial, text=f"{denial.text}, so {symptom}") if self.name else denial
-        for target, _ in self.endpoints(seen):
-            for suspect in seen.suspects(self.source, target):
+        for target, port in self.endpoints(seen):
+            for suspect in seen.suspects(self.source, target, port):
                 return replace(suspect, text=f"{suspect.text}, and {symptom}", fatal=True)
         return None
 
@@ -165,6 +166,26 @@ def end_at(topology: Topology, objects: Snapshot, address: str) -> End:
             return End(host.name, address)
     pod = objects.pod_at(address)
     return End.of(pod, of_address(address)) if pod else End("", address)
+
+
+def to_api(topology: Topology, objects: Snapshot) -> list[Connection]:
+    """Return a connection from each node to the API's load balancer, which bare hosts may not have."""
+    balancers = [] if topology.is_bare else topology.by_role("balancer")[:1]
+    nodes = [End(host.name, host.address) for host in topology.nodes if objects.node(host.name)]
+    return [Connection(node, End(each.name, each.address), API_PORT) for each in balancers for node in nodes]
+
+
+def api_cause(seen: Observation, failed: Connection) -> Finding:
+    """Return the finding for a node that cannot connect to the API, with the likeliest cause on the path."""
+    node, address = failed.source.host, host_port(failed.target.address, failed.port)
+    text = f"a connection to the API at {address} failed ({failed.outcome(seen)})"
+    suspects = seen.suspects(failed.source, failed.target, failed.port)
+    likeliest = sorted(suspects, key=lambda each: not names_port(each.text, failed.port))
+    fix = f"Check the routes and firewalls between {node} and {failed.target.host}."
+    if cause := next(failed.obstacles(seen), None) or next(iter(likeliest), None):
+        where = "" if cause.host == node else f" on {cause.host}"
+        text, fix = f"{text}, and{where} {cause.text}", cause.fix
+    return Finding(Topic.CONNECTION, node, text, fix)
 
 
 def lookup(pod: Pod, name: str) -> Connection:

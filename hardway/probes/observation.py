@@ -51,7 +51,7 @@ class Observation:
     """The API objects and the state of the hosts, captured at about the same time.
 
     `missed` maps each host that could not be inspected to the reason. `daemons` holds the findings about
-    hosts and their units.
+    hosts and their units, and `cut_off` the finding for each node that cannot connect to the API.
     """
 
     topology: Topology
@@ -59,6 +59,7 @@ class Observation:
     facts: Mapping[str, HostFacts]
     missed: Mapping[str, str] = field(default_factory=dict)
     daemons: Sequence[Finding] = ()
+    cut_off: Mapping[str, Finding] = field(default_factory=dict)
 
     @cached_property
     def rules(self) -> dict[str, Rules]:
@@ -91,11 +92,14 @@ class Observation:
         return [each for each in self.daemons if (each.host, each.topic) == (host, Topic.HOST) and each.fatal]
 
     def _blame(self, finding: Finding, *units: str) -> Finding:
-        """If the daemon that maintains some rules has failed, add that failure to a finding about them."""
+        """If the daemon that maintains some rules has failed, add that failure to a finding about them.
+
+        If the node cannot reach the API, no daemon can update its rules, so that cause replaces the finding.
+        """
         for each in self.daemons:
             if each.host == finding.host and each.unit in units:
                 return replace(finding, text=f"{each.text}; {finding.text}", fix=each.fix, unit=each.unit)
-        return finding
+        return replace(self.cut_off.get(finding.host, finding), fatal=finding.fatal)
 
     # -- settings and routes
 
@@ -247,7 +251,7 @@ class Observation:
                 yield Finding(Topic.ROUTE, end.host, f"pod {end.pod} has no default route", "Delete the pod.")
             yield from self.settings(end.host, of_address(end.address))
 
-    def suspects(self, source: End, target: End) -> Iterator[Finding]:
+    def suspects(self, source: End, target: End, port: int = 0) -> Iterator[Finding]:
         """Yield the problems that might block a connection.
 
         Third-party firewall rules are not interpreted, so only a real connection attempt can confirm them.
@@ -256,7 +260,7 @@ class Observation:
         for host in filter(self.facts.__contains__, hosts):
             yield from self.settings(host, of_address(target.address))
             yield from network.bridge_ports(self.facts[host])
-            yield from self.rules[host].firewalls()
+            yield from self.rules[host].firewalls(port)
         yield from self._as_gateway(source)
         yield from self.routes(source.host, target)
         for end in (source, target):

@@ -129,22 +129,31 @@ class Rules:
         is_known = any(address in each for each in table.get(f"elements of {policy.KNOWN_PODS}", ()))
         return "chain to-unknown" in table and not is_known
 
-    def firewalls(self) -> Iterator[Finding]:
+    def firewalls(self, port: int = 0) -> Iterator[Finding]:
         """Yield a finding for each foreign nftables table that drops packets.
 
-        For iptables, only the first such rule is reported.
+        For each table and for iptables, one rule is quoted: the first that names `port`, or else the first.
         """
         host, saved = self.facts.host, self.facts.iptables or ""
         for name, table in self.tables.items():
-            rule = re.search(r"^\t\t(.*\b(?:drop|reject)\b.*)", table, re.MULTILINE)
+            rule = _likeliest(re.findall(r"(?m)^\t\t(.*\b(?:drop|reject)\b.*)", table), port)
             if rule and not _KNOWN_TABLE.fullmatch(name):
                 fix = f"See `{hardway('exec', host, '--', 'nft', 'list', 'table', name)}`."
                 if re.search("chaos|fault_", name):
                     fix = f"Run `{hardway('chaos undo')}` to end all injected faults."
-                text = f"the table {name} drops packets (`{rule[1][:120]}`)"
+                text = f"the table {name} drops packets (`{rule[:120]}`)"
                 yield Finding(Topic.CONNECTION, host, text, fix, fatal=False)
-        if rule := re.search(r"^(?::\w+ DROP|-A (?!KUBE-|CNI-).* -j (?:DROP|REJECT))", saved, re.MULTILINE):
+        dropping = re.findall(r"(?m)^(?::\w+ DROP|-A (?!KUBE-|CNI-).* -j (?:DROP|REJECT))", saved)
+        if rule := _likeliest(dropping, port):
             fix = f"See `{hardway('exec', host, '--', 'iptables-save')}`."
             yield Finding(
-                Topic.CONNECTION, host, f"iptables drops packets (`{rule[0][:120]}`)", fix, fatal=False
+                Topic.CONNECTION, host, f"iptables drops packets (`{rule[:120]}`)", fix, fatal=False
             )
+
+
+def names_port(text: str, port: int) -> bool:
+    return bool(port and re.search(rf"(?<![\d.]){port}(?![\d.])", text))
+
+
+def _likeliest(rules: list[str], port: int) -> str:
+    return min(rules, key=lambda rule: not names_port(rule, port), default="")

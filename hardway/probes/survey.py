@@ -57,6 +57,7 @@ def observe(
     """Inspect all hosts, or those listed in `only`, and attempt the connections in `tried`.
 
     If the caller has just read the units of all hosts, it can pass them in `known` to avoid a second read.
+    Each node also connects to the API, because a node that cannot has outdated rules and pod statuses.
     """
     layout = layout_of(topology, state)
     joined = [] if layout.is_local else roster.joined_among(topology, objects.nodes)
@@ -69,15 +70,19 @@ def observe(
         each.host.name: each.cause for each in listed if each.error and not isinstance(each.error, Refused)
     }
     reachable = [host for host in chosen if host.name not in failed]
-    facts, missed = hosts.inspect_all(
-        topology, state, reachable, _requests(topology, objects, tried), chooser
-    )
+    to_api = [] if layout.api_host else connections.to_api(topology, objects)
+    requests = _requests(topology, objects, [*tried, *to_api])
+    facts, missed = hosts.inspect_all(topology, state, reachable, requests, chooser)
     # A machine that ssh cannot reach may still be healthy, so it is listed in `missed` and is not a finding.
     judged = [each for each in listed if layout.is_local or not each.is_unknown]
     found = [
         finding for each in judged for finding in daemons.problems(layout, each, facts.get(each.host.name))
     ]
-    return Observation(topology, objects, facts, missed | failed, found)
+    seen = Observation(topology, objects, facts, missed | failed, found)
+    cut_off = {
+        each.source.host: connections.api_cause(seen, each) for each in to_api if each.has_failed(seen)
+    }
+    return replace(seen, cut_off=cut_off)
 
 
 def extend(
@@ -97,7 +102,8 @@ def extend(
         old, new = seen.facts[name], more.facts[name]
         facts[name] = replace(new, pods={**old.pods, **new.pods}, replies={**old.replies, **new.replies})
     daemons = list(dict.fromkeys([*seen.daemons, *more.daemons]))
-    return Observation(topology, objects, facts, {**seen.missed, **more.missed}, daemons)
+    missed, cut_off = {**seen.missed, **more.missed}, {**more.cut_off, **seen.cut_off}
+    return Observation(topology, objects, facts, missed, daemons, cut_off)
 
 
 def _requests(topology: Topology, objects: Snapshot, tried: Iterable[Connection]) -> dict[str, hosts.Request]:
@@ -155,6 +161,7 @@ def survey(
         # booted.
         yield from failures(seen, [each for each in tried if not each.target.pod or seen.inside(each.target)])
         yield from _spare_queries(seen, tried, spare)
+        yield from seen.cut_off.values()
         for rules in seen.rules.values() if seen.has_our_network and layout.is_local else ():
             yield from rules.firewalls()
 

@@ -320,20 +320,22 @@ def _find_host_cause(inspector: Inspector, api: Api, explanation: Explanation) -
     if _is_kind(last.obj, "Node") and last.silent:
         findings, seen = _survey_node(inspector, api, last.obj)
         causes = [each for each in findings if _silences(each, last.silent)]
-        if not causes and last.silent == by.KUBELET and not seen.missed:
+        if not any(each.fatal for each in causes) and last.silent == by.KUBELET and not seen.missed:
             # A healthy kubelet also fails to renew its lease if etcd is rejecting writes.
             alarms = (each for each in inspector.api_problems() if "alarm:" in each.text)
-            causes = [Finding(Topic.DAEMON, "", str(each), each.fix, "etcdlite") for each in alarms]
+            causes += [Finding(Topic.DAEMON, "", str(each), each.fix, "etcdlite") for each in alarms]
     elif _is_kind(last.obj, "Pod") and last.by == by.STARTING and not last.field:
         node = o.spec(last.obj).get("nodeName", "")
         findings, seen = inspector.survey(api, [node])
         causes = [
             each for each in findings if each.unit in RUN_PODS or each.topic in (Topic.HOST, Topic.POD_RANGE)
         ]
+        causes += seen.cut_off.values()
     else:
         return explanation
     steps = [step(last.obj, each) for each in causes if each.fatal]
-    chain, notes = [*explanation.chain, *steps[:1]], [*explanation.notes, *([] if steps else _missed(seen))]
+    evidence = [] if steps else [*map(_see_status, causes), *_missed(seen)]
+    chain, notes = [*explanation.chain, *steps[:1]], [*explanation.notes, *evidence]
     return replace(explanation, chain=chain, notes=notes, inspected=list(seen.facts))
 
 
@@ -470,6 +472,7 @@ def judge(
             yield from (replace(each, fatal=False) for each in seen.idle_agents(node))
         elif not names:  # if the kubelet or runtime is down, the pod's status may be stale
             yield from (each for each in seen.daemons if each.host == node and each.unit in RUN_PODS)
+            yield from filter(None, [seen.cut_off.get(node)])
     for service in _services(seen.objects, names):
         for node in seen.facts:
             yield from survey.of_service(seen, node, service)

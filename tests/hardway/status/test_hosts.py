@@ -252,7 +252,7 @@ def test_the_first_line_has_the_cause_and_not_its_effects(world: World) -> None:
     world.hosts[WORKER].stop_unit("kubelet")
     world.hosts["router"].stop_unit("gateway")
     names = [each["name"] for each in world.status()["troubles"] if each["name"] not in ("disk", "machine")]
-    assert names == ["units", "units", "connection", "node", "DNS"]
+    assert names == ["units", "units", "connection", "connection", "node", "DNS"]
     assert [step["daemon"] for step in world.why(f"node/{WORKER}")["chain"]][1:] == ["kubelet"]
 
 

@@ -40,6 +40,37 @@ def test_a_silent_node_gets_its_cause_and_the_log_of_its_kubelet(world: World) -
     )
 
 
+SSH = "-A INPUT -p tcp --dport 22 -j DROP\n"
+NFT = "table inet fw {\n\tchain out {\n\t\ttcp dport 25 drop\n\t\ttcp dport 6443 reject\n\t}\n}\n"
+
+
+@pytest.mark.parametrize(
+    ("host", "facts", "named"),
+    [
+        (WORKER, {"iptables": f"{SSH}-A OUTPUT -p tcp --dport 6443 -j DROP"}, "--dport 6443 -j DROP"),
+        (WORKER, {"nftables": NFT}, "inet fw drops packets (`tcp dport 6443 reject`)"),
+        ("balancer", {"iptables": "-A INPUT -p tcp --dport 6443 -j DROP"}, "on balancer iptables drops"),
+        (WORKER, {}, "a connection to the API at 10.240.0.30:6443 failed (timed out)"),
+    ],
+)
+def test_a_node_that_cannot_reach_the_api(world: World, host: str, facts: Object, named: str) -> None:
+    silence_kubelet(world)
+    world.hosts[WORKER].outcomes[6443] = "timed out"
+    world.hosts[WORKER].facts = {"iptables": SSH if facts else "", "nftables": ""}  # no rule for any Service
+    world.hosts[host].facts |= facts
+    assert named in titles(world.why(f"node/{WORKER}"))[-1]
+    found = world.status()
+    assert named in found["troubles"][0]["detail"]
+    assert not any("restart kube-proxy" in fix for fix in found["fixes"].values())
+
+
+def test_a_firewall_that_does_not_block_the_api_is_only_a_note(world: World) -> None:
+    silence_kubelet(world)
+    world.hosts[WORKER].facts = {"iptables": SSH}
+    found = world.why(f"node/{WORKER}")
+    assert len(titles(found)) == 1 and "--dport 22" in found["notes"][0]
+
+
 def test_an_alarm_of_etcd_silences_a_node(world: World) -> None:
     silence_kubelet(world)
     world.members["controller-0"]["errors"] = ["alarm:NOSPACE"]

@@ -15,7 +15,7 @@ from typing import Any
 from apimachinery.objects import Object
 from componentbase import wellknown
 from deploy.access.unitstatus import UnitStatus
-from deploy.hosts.inspection import OK
+from deploy.hosts.inspection import OK, Attempt
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, Topology, load
 from hardway.cli import exportlogs, status, why
@@ -48,10 +48,12 @@ class InspectedHost(FakeHost):
         super().__init__(name, folder, units)
         self.facts: dict[str, Any] = {}
         self.outcome = OK
+        self.outcomes: dict[int, str] = {}  # overrides `outcome` for a port
 
     def inspect(self, argument: str, timeout: float) -> str:
         sysctls = {"net.ipv4.ip_forward": "1", "net.bridge.bridge-nf-call-iptables": "1"}
-        replies = [[self.outcome]] * len(json.loads(argument)["attempts"])
+        attempts = (Attempt(*each) for each in json.loads(argument)["attempts"])
+        replies = [[self.outcomes.get(each.port, self.outcome)] for each in attempts]
         usual = {"processes": [], "pods": {}, "replies": replies, "sysctls": sysctls}
         return super().inspect(argument, timeout) or json.dumps(usual | self.facts)
 
