@@ -5,7 +5,7 @@ from __future__ import annotations
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from hardway.why import components as by
-from hardway.why import daemons, general, references, webhooks
+from hardway.why import daemons, general, references, statuses, webhooks
 from hardway.why.chain import Chain, Step
 from hardway.why.clusterstate import ClusterState
 from kubeclient.resources import CLUSTERROLES, NAMESPACES, ROLES, SERVICEACCOUNTS
@@ -43,7 +43,7 @@ def api_service(cluster: ClusterState, obj: Object) -> Chain:
 def signing_request(cluster: ClusterState, obj: Object) -> Chain:
     if o.status(obj).get("certificate"):
         return []
-    if not general.conditions(obj):
+    if not statuses.conditions(obj):
         advice = f"`kubectl certificate approve {o.name(obj)}` approves the request."
         return [Step(obj, "It has not been approved", by.SIGNING, advice=advice)]
     title = f"It is waiting for its signer {o.spec(obj).get('signerName')}"

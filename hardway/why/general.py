@@ -1,35 +1,22 @@
-"""The fallback rule for any kind, which examines conditions, phase, owned objects and warnings.
+"""The fallback rule for any kind, which examines its status, the objects that it owns, and its warnings.
 
-The status of a custom resource can have any structure, so this module makes no assumptions about it.
+A custom resource is healthy only if its status says so, or if its kind has no status.
 """
 
 from __future__ import annotations
 
-import re
-
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from hardway.why import components as by
-from hardway.why import history, kinds
-from hardway.why.chain import Chain, Ref, Step
+from hardway.why import history, kinds, statuses
+from hardway.why.chain import Chain, Ref, Step, listed
 from hardway.why.clusterstate import ClusterState, author, said
 from hardway.why.components import Component
+from hardway.why.statuses import Verdict
 from kubeclient import resources as r
 
-# Condition types that indicate health (GOOD) or a problem (BAD) when their status is True.
-GOOD = re.compile(
-    "(?<!Not)(Ready|Available|Established|Healthy|Synced|Reconciled|Accepted|Programmed|ResolvedRefs"
-    "|Succeeded)$"
-)
-BAD = re.compile("(Failed|Failure|Error|Degraded|Stalled|Denied|NotReady|Unavailable|Unhealthy)$")
-BAD_PHASES = {"failed", "error", "degraded", "lost", "unhealthy"}
 CHILD_KINDS = (r.DEPLOYMENTS, r.STATEFULSETS, r.DAEMONSETS, r.REPLICASETS, r.JOBS, r.PODS)
 MAX_CHILDREN = 10
-
-
-def conditions(obj: Object) -> list[Object]:
-    found = o.dig(obj, "status", "conditions")
-    return [each for each in found if isinstance(each, dict)] if isinstance(found, list) else []
 
 
 def is_built_in(obj: Object) -> bool:
@@ -50,42 +37,32 @@ def dependents(cluster: ClusterState, obj: Object) -> list[Object]:
 
 
 def anything(cluster: ClusterState, obj: Object) -> Chain:
-    own = _status(obj)
+    reading, own = statuses.read(obj, cluster.now), []
+    if reading and reading.verdict <= Verdict.WAITING:
+        is_waiting = reading.verdict is Verdict.WAITING
+        own = [Step(obj, reading.title, writer(obj), reading.words, reading.advice, passing=is_waiting)]
     cause = [] if is_built_in(obj) else cluster.worst(dependents(cluster, obj)[:MAX_CHILDREN])
     if own or cause:
         return [*(own or [Step(obj, "An object that it owns is not healthy", writer(obj))]), *cause]
     warnings = [each for each in cluster.warnings(obj) if cluster.age(each) < history.FRESH]
-    if warnings and not conditions(obj) and cluster.events(obj)[0] == warnings[0]:
-        return [
-            Step(
-                obj,
-                f"Its last event is a warning: {warnings[0].get('reason')}",
-                author(warnings[0]),
-                said(warnings),
-            )
-        ]
-    if not is_built_in(obj) and not obj.get("status"):
+    if warnings and not statuses.conditions(obj) and cluster.events(obj)[0] == warnings[0]:
+        title = f"Its last event is a warning: {warnings[0].get('reason')}"
+        return [Step(obj, title, author(warnings[0]), said(warnings))]
+    if not is_built_in(obj) and (reading is None or reading.verdict is Verdict.UNCLEAR):
+        _note_unclear_status(cluster, obj, reading)
+    return []
+
+
+def _note_unclear_status(cluster: ClusterState, obj: Object, reading: statuses.Reading | None) -> None:
+    """Report a status that shows neither health nor a fault. Only a kind that has no status may lack one."""
+    if reading:
+        cluster.doubt(f"{reading.title}. {reading.words}".rstrip())
+    elif status := obj.get("status"):
+        fields = f" Its fields are {listed(status)}." if isinstance(status, dict) else ""
+        cluster.doubt(f"Its status has no condition or phase whose meaning is known.{fields}")
+    elif kinds.has_status(cluster, obj):
+        cluster.doubt("It has no status yet. Check that its operator is running.")
+    else:
         cluster.note(
             f"{Ref.to(obj)} has no status. If it has an operator, check that the operator is running."
         )
-    return []
-
-
-def _status(obj: Object) -> Chain:
-    for each in conditions(obj):
-        kind, status = str(each.get("type")), str(each.get("status"))
-        is_true = status == "True"
-        if (BAD.search(kind) and is_true) or (GOOD.search(kind) and not is_true):
-            words = ": ".join(str(each[key]) for key in ("reason", "message") if each.get(key))
-            return [Step(obj, f"Its condition {kind} is {status}", writer(obj), words)]
-    for key in ("phase", "state"):
-        if str(phase := o.dig(obj, "status", key)).lower() in BAD_PHASES:
-            words = str(o.dig(obj, "status", "message") or "")
-            return [Step(obj, f"Its {key} is {phase}", writer(obj), words)]
-    seen = o.dig(obj, "status", "observedGeneration")
-    if isinstance(seen, int) and seen < o.generation(obj):
-        advice = "If this persists, check that the controller is running."
-        return [
-            Step(obj, "Its controller has not seen its last change", writer(obj), "", advice, passing=True)
-        ]
-    return []

@@ -46,6 +46,12 @@ def of(cluster: ClusterState, api_version: str, name: str) -> GVR | None:
     return next(known, None) or next(served, None)
 
 
+def has_status(cluster: ClusterState, obj: Object) -> bool:
+    """Return True if the object's kind has a status subresource, for an operator to write."""
+    served = (cluster.read(f"/apis/{obj['apiVersion']}") or {}).get("resources") or ()
+    return any(each["kind"] == obj["kind"] and each["name"].endswith("/status") for each in served)
+
+
 def owners(cluster: ClusterState, obj: Object) -> list[Object]:
     """Return the object's chain of existing owners, starting with its direct owner."""
     found: list[Object] = []

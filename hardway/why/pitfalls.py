@@ -27,7 +27,7 @@ def note_pitfalls(cluster: ClusterState, pod: Object, chain: Chain) -> None:
         for each in references.used_by(pod, container.spec):
             doubts += _suspicions(cluster, container, each)
             notes += _reference_notes(cluster, container, each)
-    _report(cluster, [*doubts, *_unmounted(pod)], notes, " ".join(step.advice for step in chain))
+    _report(cluster, doubts, [*_unmounted(pod), *notes], " ".join(step.advice for step in chain))
 
 
 def _report(cluster: ClusterState, doubts: list[str], notes: list[str], given: str = "") -> None:
@@ -48,7 +48,7 @@ def _unmounted(pod: Object) -> Iterator[str]:
     mounted = {mount.spec["name"] for each in containers.in_pod(pod) for mount in each.mounts()}
     for volume in o.spec(pod).get("volumes") or ():
         if volume["name"] not in mounted and ("configMap" in volume or "secret" in volume):
-            yield f"No container mounts the volume {volume['name']}. Add it to `volumeMounts`."
+            yield f"No container mounts the volume {volume['name']}. If needed, add it to `volumeMounts`."
 
 
 def _pod_notes(cluster: ClusterState, pod: Object) -> Iterator[str]:

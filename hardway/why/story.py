@@ -13,7 +13,7 @@ from typing import Any
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from hardway.why import claimuse, containers, general, preemption, workloads
+from hardway.why import claimuse, containers, general, preemption, statuses, workloads
 from hardway.why import components as by
 from hardway.why.chain import Ref
 from hardway.why.clusterstate import ClusterState, author
@@ -183,39 +183,33 @@ def _facts(obj: Object, reasons: set[str]) -> Iterator[Moment]:
     if Ref.to(obj)[:2] == ("v1", "Pod"):
         host = o.spec(obj).get("nodeName", "")
         yield from _pod_moments(obj, host, reasons)
-    for each in general.conditions(obj):
-        kind, time = str(each.get("type")), _time(each.get("lastTransitionTime"))
+    for each in statuses.conditions(obj):
+        kind, time = str(each.get("type")), statuses.time_of(each.get("lastTransitionTime"))
         if kind in GOALS and each.get("status") == "True" and time:
             yield Moment(time, obj, general.writer(obj), f"reported that it {GOALS[kind]}", kind, host=host)
     if o.is_terminating(obj):
-        time = _time(o.meta(obj)["deletionTimestamp"]) - o.meta(obj).get("deletionGracePeriodSeconds", 0)
+        time = statuses.time_of(o.meta(obj)["deletionTimestamp"]) - o.meta(obj).get(
+            "deletionGracePeriodSeconds", 0
+        )
         yield Moment(time, obj, by.STORING, "marked it as deleted", "Deleted")
 
 
 def _pod_moments(pod: Object, host: str, reasons: set[str]) -> Iterator[Moment]:
-    placed = _time((o.condition(pod, "PodScheduled") or {}).get("lastTransitionTime"))
+    placed = statuses.time_of((o.condition(pod, "PodScheduled") or {}).get("lastTransitionTime"))
     if host and placed and not reasons:
         yield Moment(placed, pod, by.SCHEDULING, f"assigned to {host}", "Scheduled")
     for container in containers.in_pod(pod):
         runs = [o.dig(container.status, *path) for path in RUNS]
         for run in filter(None, runs):
-            if "Started" not in reasons and (time := _time(run.get("startedAt"))):
+            if "Started" not in reasons and (time := statuses.time_of(run.get("startedAt"))):
                 yield Moment(
                     time, pod, by.STARTING, f"{container.name}: Container started", "Started", host=host
                 )
-            if time := _time(run.get("finishedAt")):
+            if time := statuses.time_of(run.get("finishedAt")):
                 text = f"{container.name}: Container exited with code {run['exitCode']}"
                 yield Moment(
                     time, pod, by.POD_STATUS, text, run.get("reason", ""), 1, run["exitCode"] != 0, host
                 )
-
-
-def _time(text: object) -> float:
-    """Parse a timestamp, and return 0 if it is invalid, as it may be in a custom resource."""
-    try:
-        return o.parse_time(text) if isinstance(text, str) else 0.0
-    except ValueError:
-        return 0.0
 
 
 def _children(cluster: ClusterState, obj: Object) -> list[Object]:

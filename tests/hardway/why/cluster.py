@@ -18,7 +18,8 @@ from kubeclient.resources import GVR
 NOW = 1_800_000_000.0
 BOARDS = GVR("example.com", "v1", "boards", True, "Board")
 ROUTES = GVR("gateway.networking.k8s.io", "v1", "httproutes", True, "HTTPRoute")
-KINDS = [*kinds.BUILT_IN, BOARDS, ROUTES]
+ROBOTS = GVR("example.com", "v1", "robots", True, "Robot")  # it has a status subresource
+KINDS = [*kinds.BUILT_IN, BOARDS, ROBOTS, ROUTES]
 SHORT = {"services": ["svc"], "deployments": ["deploy"], "boards": ["bd"], "nodes": ["no"]}
 LOG = "example.com/log"
 APP = {"app": "web"}
@@ -44,7 +45,8 @@ class FakeApi:
             versions = [{"groupVersion": v} for v in dict.fromkeys(k.api_version for k in KINDS if k.group)]
             return {"groups": [{"preferredVersion": each, "versions": [each]} for each in versions]}
         if served := [kind for kind in KINDS if kind.path() == f"{path}/{kind.resource}"]:
-            return {"resources": list(map(_described, served))}
+            statuses = [_described(ROBOTS) | {"name": "robots/status"}] if ROBOTS in served else []
+            return {"resources": [*map(_described, served), *statuses]}
         asked = {key: values[0] for key, values in parse_qs(query).items()}
         items = []
         for obj in self._objects:

@@ -123,7 +123,6 @@ CASES = [
     Case("reference to a Service", [app(READY, env=env(B="$(DB_SERVICE_HOST)"))], ""),
     doubtful("file as a variable", [app(READY, envFrom=FROM_MAP), DOTENV], "`--from-env-file`"),
     doubtful("directory for a file", [app(READY, **mounted("/a/app.yaml", MAP)), SETTINGS], "`subPath: app"),
-    doubtful("unmounted volume", [pod(READY, volumes=[{"name": "v", **MAP}])], "mounts the volume v"),
     doubtful("database without a volume", [app(READY, image="mysql:8")], "no volume at /var/lib/mysql"),
     doubtful("claim at another path", [app(READY, image="mongo", **mounted("/mongo", CLAIM))], "and move"),
     Case("database with PGDATA", [app(READY, image="postgres:16", env=env(PGDATA="/a/b"),

@@ -155,13 +155,15 @@ CASES = [
     Case("other failure", [*hook(), event(JOB, "FailedCreate", "odd")], ""),
     Case("refusal by another webhook", [JOB, event(JOB, "FailedCreate", CALL), hook(name="x")[0]],
          "webhook h cannot be called"),
+    Case("unmounted volume", [pod(READY, volumes=[{"name": "v", "configMap": {"name": "web"}}])], "",
+         "mounts the volume v", never="may not be healthy"),
     # Custom resources
     Case("no status", board(None), "", "has no status"),
     Case("good phase", board({"phase": "Running"}), "", never="Note:"),
     Case("bad phase", board({"state": "Error", "message": "odd"}), "Its state is Error. odd", "its operator"),
     Case("writer of the status", board({"phase": "Failed"}, managedFields=[
          {"manager": "op", "subresource": "status"}, {"manager": "kubectl"}]), "Failed", "daemon   op"),
-    Case("change was seen", board({"observedGeneration": 2}, generation=2), ""),
+    Case("change was seen", board({"observedGeneration": 2, "phase": "Ready"}, generation=2), ""),
     transient("change was not seen", board({"observedGeneration": 1}, generation=2), "has not seen"),
     Case("fresh warning", board(None, event(made(BOARDS), "Odd", "x", 299)), "last event is a warning: Odd"),
     Case("old warning", board(None, event(made(BOARDS), "Odd", "x", 300)), "", "older warnings"),

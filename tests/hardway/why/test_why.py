@@ -395,7 +395,7 @@ JSON = st.recursive(
 def test_a_custom_object_may_have_any_status(status: object, condition: Object) -> None:
     for each in (status, {"conditions": [condition | {"type": "Ready"}]}):
         board = made(BOARDS, spec=status, status=each)
-        assert render(explained([board]), {}).startswith(("Board default/web is ", "Board default/web: No"))
+        assert re.match("Board default/web( is | may not|: No)", render(explained([board]), {}))
         assert reader([board]).ask(lambda world, obj=board: story.tell(world, obj))  # type: ignore[misc]
 
 
