@@ -13,6 +13,7 @@ from deploy.system import terminal
 INTERVAL = 0.05
 WAIT_TIMEOUT = 10.0
 WAITS_FOR = "waits for: "
+WAITS_FOR_WEBHOOK = "a write waits for the admission webhook "
 LOG_LINES = 8
 LOG_WIDTH = 220
 

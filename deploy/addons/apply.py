@@ -6,27 +6,29 @@ one for 15 s.
 
 from __future__ import annotations
 
-import contextlib
 import re
 import urllib.parse
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from http import HTTPStatus
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from controllers.addons.plan import ENSURE_EXISTS, FIELD_MANAGER, MODE_LABEL
 from deploy import migration
-from deploy.access.api import MERGE, Api, APIError, Unreachable, collection_path, ignoring, unless_gone
+from deploy.access.api import MERGE, Api, collection_path, ignoring, unless_gone
 from deploy.addons import HINT_FOR_HELM
+from deploy.addons.comparison import differs
 
-NOT_FOUND, CONFLICT = 404, 409
 AS_MANAGER = f"fieldManager={FIELD_MANAGER}"
 APPLY = "application/apply-patch+yaml"
 CLUSTER_DOMAIN = "hardway.dev/cluster-domain"  # an annotation: the domain that a Corefile was written for
 
 
 def settle(api: Api, objects: Iterable[Object]) -> None:
-    """Apply each object, or only create it if its mode is EnsureExists. Raises Unreachable or APIError."""
+    """Apply each object that differs, or only create it if its mode is EnsureExists.
+
+    Raises Unreachable or APIError.
+    """
     for obj in objects:
         _settle(api, obj)
 
@@ -78,80 +80,61 @@ def _is_ours(found: Object, manifest: Object) -> bool:
     return has_our_fields and found.get("provisioner") == manifest.get("provisioner")
 
 
-def _settle(api: Api, obj: Object) -> None:
-    metadata = obj["metadata"]
-    collection = collection_path(str(obj["kind"]), metadata.get("namespace"))
-    path = f"{collection}/{urllib.parse.quote(str(metadata['name']))}"
-    if metadata["labels"][MODE_LABEL] == ENSURE_EXISTS:
-        with excused_if_stored(api, path, {}):
-            _create(api, collection, obj)
-    else:
-        with excused_if_stored(api, path, obj):
-            _apply_and_take_over(api, path, obj)
+def _stored(api: Api, path: str) -> Object | None:
+    """Return the object at `path`, or None if there is none. Raises Unreachable or APIError."""
+    with unless_gone():
+        found: Object = api.get(path)
+        return found
+    return None
 
 
-@contextlib.contextmanager
-def excused_if_stored(api: Api, path: str, wanted: Object) -> Iterator[None]:
-    """Ignore a failed write in the block if the object at `path` already has all fields of `wanted`.
+def apply_if_different(api: Api, path: str, obj: Object, manager: str, *, force: bool = True) -> None:
+    """Apply an object unless that would change nothing. Raises Unreachable or APIError.
 
     Even a write that changes nothing goes through admission, and the user's webhooks are down while a cluster
     restarts.
     """
-    try:
-        yield
-    except (APIError, Unreachable) as failure:
-        if isinstance(failure, APIError) and failure.code == CONFLICT:
-            raise
-        with contextlib.suppress(APIError):
-            if _contains(api.get(path), wanted):
-                return
-        raise
+    found = _stored(api, path)
+    if found is None or differs(found, obj, manager):
+        _apply(api, path, obj, manager, force=force)
 
 
-def _contains(found: object, wanted: object) -> bool:
-    """Return True if `found` has everything in `wanted`, allowing for defaults and omitted empty values."""
-    if isinstance(found, dict) and isinstance(wanted, dict):
-        return all(_contains(found.get(key), value) for key, value in wanted.items())
-    if isinstance(found, list) and isinstance(wanted, list):
-        return len(found) == len(wanted) and all(map(_contains, found, wanted, strict=True))
-    return found == wanted or (found is None and not wanted)
+def _settle(api: Api, obj: Object) -> None:
+    metadata = obj["metadata"]
+    collection = collection_path(str(obj["kind"]), metadata.get("namespace"))
+    path = f"{collection}/{urllib.parse.quote(str(metadata['name']))}"
+    found, is_created_once = _stored(api, path), metadata["labels"][MODE_LABEL] == ENSURE_EXISTS
+    if found is None and is_created_once:
+        with ignoring(HTTPStatus.CONFLICT):  # the add-on manager was faster
+            api.request("POST", f"{collection}?{AS_MANAGER}", obj)
+    elif found is not None and is_created_once:
+        _follow_domain(api, path, _with_hint(api, path, found, obj), obj)
+    elif found is None or differs(_taken_over(api, path, found), obj, FIELD_MANAGER):
+        _apply(api, path, obj, FIELD_MANAGER, force=True)
 
 
-def _apply_and_take_over(api: Api, path: str, obj: Object) -> None:
-    found = _apply(api, path, obj)
+def _taken_over(api: Api, path: str, found: Object) -> Object:
+    """Transfer the fields that an early release wrote to the add-on manager, and return the object."""
     if entries := migration.addon_fields(found["metadata"].get("managedFields") or (), FIELD_MANAGER):
-        version = found["metadata"]["resourceVersion"]
-        api.request(
-            "PATCH", path, {"metadata": {"managedFields": entries, "resourceVersion": version}}, MERGE
-        )
-        _apply(api, path, obj)
+        metadata = {"managedFields": entries, "resourceVersion": found["metadata"]["resourceVersion"]}
+        found = api.request("PATCH", path, {"metadata": metadata}, MERGE)
+    return found
 
 
-def _create(api: Api, path: str, obj: Object) -> None:
-    try:
-        api.request("POST", f"{path}?{AS_MANAGER}", obj)
-    except APIError as error:
-        if error.code != CONFLICT:
-            raise
-        _add_hint(api, f"{path}/{obj['metadata']['name']}", obj)
-        _follow_domain(api, f"{path}/{obj['metadata']['name']}", obj)
+def _with_hint(api: Api, path: str, found: Object, obj: Object) -> Object:
+    """Add the Helm hint annotation to an object of ours that lacks it, and return the object."""
+    hint = o.annotations_of(obj).get(HINT_FOR_HELM)
+    if hint and _is_ours(found, obj) and HINT_FOR_HELM not in o.annotations_of(found):
+        patch = {"metadata": {"annotations": {HINT_FOR_HELM: hint}}}
+        found = api.request("PATCH", f"{path}?{AS_MANAGER}", patch, MERGE)
+    return found
 
 
-def _add_hint(api: Api, path: str, obj: Object) -> None:
-    """Add the Helm hint annotation to an object of ours that lacks it."""
-    if hint := o.annotations_of(obj).get(HINT_FOR_HELM):
-        found = api.get(path)
-        if _is_ours(found, obj) and HINT_FOR_HELM not in o.annotations_of(found):
-            patch = {"metadata": {"annotations": {HINT_FOR_HELM: hint}}}
-            api.request("PATCH", f"{path}?{AS_MANAGER}", patch, MERGE)
-
-
-def _follow_domain(api: Api, path: str, obj: Object) -> None:
+def _follow_domain(api: Api, path: str, found: Object, obj: Object) -> None:
     """Update the Corefile after the cluster domain has changed, keeping the user's edits."""
     domain = o.annotations_of(obj).get(CLUSTER_DOMAIN)
     if not domain:
         return
-    found = api.get(path)
     former = o.annotations_of(found).get(CLUSTER_DOMAIN, domain)
     if former == domain:
         return
@@ -162,6 +145,5 @@ def _follow_domain(api: Api, path: str, obj: Object) -> None:
     api.request("PATCH", f"{path}?{AS_MANAGER}", patch, MERGE)
 
 
-def _apply(api: Api, path: str, obj: Object) -> Object:
-    found: Object = api.request("PATCH", f"{path}?{AS_MANAGER}&force=true", obj, APPLY)
-    return found
+def _apply(api: Api, path: str, obj: Object, manager: str, *, force: bool) -> None:
+    api.request("PATCH", f"{path}?fieldManager={manager}{'&force=true' if force else ''}", obj, APPLY)

@@ -5,12 +5,13 @@ from __future__ import annotations
 import urllib.parse
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from http import HTTPStatus
 
 from apimachinery.objects import Object
 from controllers.addons.folder import described
 from controllers.addons.plan import DEFAULT_NAMESPACE, is_reconciled
 from deploy.access.api import Api, APIError, Unreachable, unless_gone
-from deploy.addons.apply import APPLY, AS_MANAGER, NOT_FOUND
+from deploy.addons.apply import APPLY, AS_MANAGER
 
 
 @dataclass
@@ -64,7 +65,7 @@ class Presence:
             api.get(path)
             return None
         except APIError as error:
-            if error.code != NOT_FOUND:
+            if error.code != HTTPStatus.NOT_FOUND:
                 return str(error)
         try:
             api.request("PATCH", f"{path}?{AS_MANAGER}&force=true&dryRun=All", obj, APPLY)

@@ -13,17 +13,17 @@ from apimachinery import yamldoc
 from apimachinery.objects import Object
 from deploy.access.api import Api, collection_path, ignoring
 from deploy.access.goals import Goal
-from deploy.access.readiness import refused
-from deploy.addons.apply import APPLY, excused_if_stored
+from deploy.addons.apply import apply_if_different
+from deploy.addons.webhooks import Writer
 
 NAMESPACE, NAME, ROLE = "kube-public", "cluster-info", "hardway:cluster-info"
 RBAC = "rbac.authorization.k8s.io"
 
 
-def goal(api: Api, server: str, ca_pem: bytes, after: str) -> Goal:
+def goal(writer: Writer, server: str, ca_pem: bytes, after: str) -> Goal:
     """Return the goal that publishes cluster-info once the goal named `after` is reached."""
-    work = partial(publish, api, objects(server, ca_pem))
-    return Goal(f"{NAME} published", partial(refused, work), acts=True, after=after)
+    work = partial(publish, wanted=objects(server, ca_pem))
+    return Goal(f"{NAME} published", writer.probe(work), acts=True, after=after)
 
 
 def objects(server: str, ca_pem: bytes) -> list[Object]:
@@ -58,5 +58,4 @@ def publish(api: Api, wanted: list[Object]) -> None:
     with ignoring(HTTPStatus.CONFLICT):
         for obj in wanted:
             path = f"{collection_path(obj['kind'], NAMESPACE)}/{obj['metadata']['name']}"
-            with excused_if_stored(api, path, obj):
-                api.request("PATCH", f"{path}?fieldManager=hardway-up", obj, APPLY)
+            apply_if_different(api, path, obj, "hardway-up", force=False)

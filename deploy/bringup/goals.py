@@ -7,7 +7,7 @@ Kubernetes the Hard Way.
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 
@@ -21,6 +21,7 @@ from deploy.access.readiness import deployment_problem, node_problem, refused
 from deploy.addons import apply, leftout, table
 from deploy.addons.folders import Folders, content
 from deploy.addons.table import AddOn
+from deploy.addons.webhooks import Writer
 from deploy.bringup import apiclients, clusterinfo, doctor, nodelabels
 from deploy.bringup.dualstack import pod_ranges
 from deploy.bringup.imagegoals import Building, ImageArchive, ImageGoal, ImageImport, Images
@@ -80,6 +81,10 @@ class Goals:
     def api(self) -> Api:
         return Api.from_kubeconfig(self.plan.state.kubeconfig)
 
+    @cached_property
+    def _writer(self) -> Writer:
+        return Writer(self.api)
+
     @property
     def api_responds(self) -> str:
         """The name of the goal that waits for the API to respond. Most other goals depend on it."""
@@ -104,18 +109,19 @@ class Goals:
             for goal in self.for_step(step)
         ]
         if self._addons:
-            goals.append(Goal(HANDED_OVER, self._hand_over, acts=True, after=applied(self._addons[-1])))
-        if self.holds:  # a client that starts before its RBAC role exists would back off for seconds
-            roles = tuple(applied(addon) for addon in self._addons if not addon.has_pods)
-            start = self._start_clients
-            goals.append(Goal(apiclients.STARTED, start, acts=True, after=self.api_responds, prefers=roles))
+            hand_over = partial(self._hand_over, self._writer.probe(self._write_folders))
+            goals.append(Goal(HANDED_OVER, hand_over, acts=True, after=applied(self._addons[-1])))
+        if self.holds:
+            # A client that starts before its RBAC role exists would back off for seconds, so this goal is
+            # probed after the add-ons. It does not wait for them, because they may need a webhook's pod.
+            goals.append(Goal(apiclients.STARTED, self._start_clients, acts=True, after=self.api_responds))
         return goals
 
     def _start_clients(self) -> str | None:
         topology = self.plan.topology
         controllers = [host.name for host in topology.by_role("controller")]
         # If this fails, the daemons only have to wait until the old Leases expire.
-        refused(lambda: apiclients.release_old_leases(self.api, controllers, self.since))
+        self._writer.probe(lambda api: apiclients.release_old_leases(api, controllers, self.since))()
         return apiclients.start(map(self.plan.control, topology.hosts))
 
     def for_step(self, step: Step) -> Iterator[Goal]:
@@ -176,7 +182,7 @@ class Goals:
 
     def _cluster_info(self) -> Goal:
         authority = self.plan.inventory.path("ca.pem").read_bytes()
-        return clusterinfo.goal(self.api, self.plan.topology.server, authority, self.api_responds)
+        return clusterinfo.goal(self._writer, self.plan.topology.server, authority, self.api_responds)
 
     # -- nodes --------------------------------------------------------------------------------------------
 
@@ -226,7 +232,7 @@ class Goals:
     def _node_labels(self) -> Iterator[Goal]:
         for host in self.plan.topology.nodes:
             if nodelabels.wanted(host) or host.name in self.labelled:
-                label = partial(refused, partial(nodelabels.apply, self.api, host))
+                label = self._writer.probe(partial(nodelabels.apply, host=host))
                 yield Goal(f"{host.name}: node labelled", label, acts=True, after=self._node_works(host))
 
     def _host_ports(self) -> Iterator[Goal]:
@@ -257,7 +263,7 @@ class Goals:
             yield self._image_goal(host, self.images.dns)
         if not self.plan.includes(leftout.DNS):
             return
-        yield Goal(DNS_SERVICE, partial(refused, self._apply_services), acts=True, after=self.api_responds)
+        yield Goal(DNS_SERVICE, self._writer.probe(self._apply_services), acts=True, after=self.api_responds)
         if not self.plan.includes(leftout.NETWORK, leftout.PROXY):  # DNS needs the user's CNI or proxy first
             return
         controllers = topology.by_role("controller")
@@ -273,15 +279,16 @@ class Goals:
             kubeproxy = (self.plan.state.log(host.name, "kubeproxy"),)
             yield Goal(f"{host.name}: cluster DNS responds", responds, kubeproxy, after=DNS_READY)
 
-    def _apply_services(self) -> None:
+    def _apply_services(self, api: Api) -> None:
         """Apply the Service of cluster DNS, and then those of the other add-ons that have pods."""
         for addon in self._addons:
             if addon.has_pods:
-                apply.settle_services(self.api, self.plan.addon(addon.name))
+                apply.settle_services(api, self.plan.addon(addon.name))
 
     def _addon_goal(self, addon: AddOn) -> Goal:
         nodes = self.plan.topology.nodes if addon.has_pods else ()
-        action = partial(self._apply, addon, [self._image(host, self.images.dns) for host in nodes])
+        write = self._writer.probe(lambda api: apply.settle(api, self.plan.addon(addon.name)))
+        action = partial(self._apply, addon, [self._image(host, self.images.dns) for host in nodes], write)
         # Otherwise all the add-on's pods would be scheduled on the node that is ready first.
         usable = tuple(self._node_works(host) for host in nodes if len(nodes) > 1)
         after = (
@@ -291,16 +298,18 @@ class Goals:
         )
         return Goal(applied(addon), action, acts=True, after=after, prefers=usable)
 
-    def _apply(self, addon: AddOn, needed: Sequence[ImageGoal]) -> str | None:
+    def _apply(
+        self, addon: AddOn, needed: Sequence[ImageGoal], write: Callable[[], str | None]
+    ) -> str | None:
         """Apply one add-on once the nodes have its image."""
         if not all(one.done for one in needed):
             return "its image is not imported yet"
-        if problem := refused(lambda: apply.settle(self.api, self.plan.addon(addon.name))):
+        if problem := write():
             return problem
         self._applied.add(addon.name)
         return None
 
-    def _hand_over(self) -> str | None:
+    def _hand_over(self, write: Callable[[], str | None]) -> str | None:
         """Write all add-ons into the add-on managers' folders, once all of them have been applied.
 
         They are written together because a manager deletes whatever is not in its folder, but does nothing
@@ -308,6 +317,9 @@ class Goals:
         """
         if pending := [addon for addon in self._addons if addon.name not in self._applied]:
             return f"waits for: {applied(pending[0])}"
+        return write()
+
+    def _write_folders(self, api: Api) -> None:
         folders, values = Folders(self.plan.topology, self.plan.state), self.plan.addon_values()
         removed, own = folders.removed(), table.for_steps(self.plan.steps)
         for addon in own:
@@ -316,17 +328,15 @@ class Goals:
                     f"{addon.name}.yaml", content(addon, self.plan.topology, values, self.plan.taken)
                 )
         for addon in own:
-            if addon not in self._addons and (
-                problem := refused(partial(self.plan.withdraw, self.api, addon))
-            ):
-                return problem
-        return self._runtime_classes(folders)
+            if addon not in self._addons:
+                self.plan.withdraw(api, addon)
+        self._runtime_classes(api, folders)
 
-    def _runtime_classes(self, folders: Folders) -> str | None:
+    def _runtime_classes(self, api: Api, folders: Folders) -> None:
         """Apply the topology's RuntimeClasses as an add-on, so that removed classes are deleted."""
         classes, file = handlers.classes(self.plan.topology.handlers), f"{handlers.ADDON}.yaml"
         if not classes:
             folders.remove(file)
-            return None
+            return
         folders.write(file, b"---\n".join(map(yamldoc.write, classes)))
-        return refused(lambda: apply.settle(self.api, classes))
+        apply.settle(api, classes)

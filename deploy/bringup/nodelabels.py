@@ -7,7 +7,7 @@ label that has left the topology, and leaves alone those that the user has added
 from __future__ import annotations
 
 from deploy.access.api import Api
-from deploy.addons.apply import APPLY, excused_if_stored
+from deploy.addons.apply import apply_if_different
 from deploy.hosts import staticpods
 from deploy.plan.configs import CONTROL_PLANE_TAINT
 from deploy.topology import Host
@@ -25,7 +25,5 @@ def wanted(host: Host) -> dict[str, str]:
 
 def apply(api: Api, host: Host) -> None:
     """Set the labels of a host's node, which must exist. Raises Unreachable or APIError."""
-    path = f"/api/v1/nodes/{host.name}"
     node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": host.name, "labels": wanted(host)}}
-    with excused_if_stored(api, path, node):
-        api.request("PATCH", f"{path}?fieldManager={FIELD_MANAGER}&force=true", node, APPLY)
+    apply_if_different(api, f"/api/v1/nodes/{host.name}", node, FIELD_MANAGER)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 
-from deploy.access.goals import WAITS_FOR, Goal, Missed, Reporter
+from deploy.access.goals import WAITS_FOR, WAITS_FOR_WEBHOOK, Goal, Missed, Reporter
 from deploy.bringup.finding import Finding
 
 QUIET = 15.0  # seconds without output, after which the pending goal is printed
@@ -28,6 +28,7 @@ class Progress:
         self._total = len(self._stage_of_pending)
         self._reached_at = self._said_at = clock()
         self._is_slow = False
+        self._named_webhooks: set[str] = set()
 
     def reached(self, goal: Goal) -> None:
         self._reached_at = self._said_at = self._clock()
@@ -42,6 +43,7 @@ class Progress:
 
         After a long silence, also print why it is pending.
         """
+        self._name_webhooks(pending)
         first = next((each for each in pending if not each.problem.startswith(WAITS_FOR)), pending[0])
         if self._report.brief:
             done = self._total - len(self._stage_of_pending)
@@ -54,6 +56,14 @@ class Progress:
         for cause in () if self._is_slow else causes:
             self._report.step(f"warning: {cause}")
         self._said_at, self._is_slow = self._clock(), bool(causes)
+
+    def _name_webhooks(self, pending: Sequence[Missed]) -> None:
+        """Print once for each webhook that a goal waits for it."""
+        for each in pending:
+            waits = each.problem.partition(": ")[0]
+            if waits.startswith(WAITS_FOR_WEBHOOK) and waits not in self._named_webhooks:
+                self._named_webhooks.add(waits)
+                self._report.step(f"waiting for {each.goal.name}: {waits}")
 
     def goes_on(self) -> bool:
         """Return True if a goal was reached within the timeout, which is extended on a slow machine."""

@@ -22,6 +22,7 @@ from deploy.access.api import Api
 from deploy.access.goals import Goal, Missed, Reporter, pursue
 from deploy.access.readiness import deployment_problem, node_problem, refused
 from deploy.addons import leftout, table
+from deploy.addons.webhooks import Writer
 from deploy.bringup import clusterinfo
 from deploy.bringup import up as local
 from deploy.bringup.plan import Plan
@@ -150,18 +151,19 @@ class Up:
     def goals(self) -> Iterable[Goal]:
         """Yield the cluster-wide goals to wait for after all hosts are installed."""
         api = Api.from_kubeconfig(self.state.kubeconfig)
+        writer = Writer(api)
         responds = Goal(
             f"API responds on {self.topology.outside_server}", partial(refused, partial(api.get, "/readyz"))
         )
         yield responds
-        yield clusterinfo.goal(api, self.topology.server, authority(self.state).encode(), responds.name)
+        yield clusterinfo.goal(writer, self.topology.server, authority(self.state).encode(), responds.name)
         for host in self.topology.by_role("worker"):
             yield Goal(f"{host.name}: node Ready", partial(node_problem, api, host.name, ""))
         common = Plan(self.topology, self.state)
         if common.includes(leftout.DNS):
             yield Goal("cluster DNS ready", partial(deployment_problem, api, "kube-system", "clusterdns"))
         for addon in (one for one in table.ADDONS.values() if not common.includes(one.field)):
-            withdrawn = partial(refused, partial(common.withdraw, api, addon))
+            withdrawn = writer.probe(partial(common.withdraw, addon=addon))
             yield Goal(f"add-on {addon.name} disabled", withdrawn, acts=True, after=responds.name)
 
 

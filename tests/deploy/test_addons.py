@@ -13,7 +13,7 @@ import yaml
 from clusterdns import corefile
 from clusterdns.pages import ReadyPage
 from deploy import addons
-from deploy.access.api import APIError, collection_path
+from deploy.access.api import collection_path
 from deploy.addons import apply, edit
 from deploy.addons.folders import Folders
 from deploy.addons.table import ADDONS
@@ -106,13 +106,13 @@ def test_the_manifests_for_kubeadm_need_only_images_of_bare_hosts_and_no_add_on_
 
 
 @pytest.mark.parametrize(
-    ("provisioner", "verbs"), [("hardway.dev/local-path", ["POST", "PATCH"]), ("example.org/mine", ["POST"])]
+    ("provisioner", "verbs"), [("hardway.dev/local-path", ["PATCH"]), ("example.org/mine", [])]
 )
 def test_only_our_class_of_an_earlier_version_gets_the_hint_for_helm(
     provisioner: str, verbs: list[str]
 ) -> None:
     stored = {"metadata": {"managedFields": [{"manager": "addon-manager"}]}, "provisioner": provisioner}
-    api = Mock(get=lambda _: stored, request=Mock(side_effect=[APIError(409, "exists"), stored]))
+    api = Mock(get=lambda _: stored, request=Mock(return_value=stored))
     apply.settle(api, [found("StorageClass", "local-path")])
     assert [call.args[0] for call in api.request.call_args_list] == verbs
 
@@ -138,7 +138,7 @@ def test_a_changed_domain_is_written_into_the_users_corefile() -> None:
     text = "kubernetes {0} {{\n}}\nrewrite name my-old.test web.a.svc.{0}.\nforward old.test.org 192.0.2.1"
     metadata = {"resourceVersion": "7", "annotations": {apply.CLUSTER_DOMAIN: "old.test"}}
     stored = {"metadata": metadata, "data": {"Corefile": text.format("old.test")}}
-    api = Mock(get=lambda _: stored, request=Mock(side_effect=[APIError(409, "exists"), stored]))
+    api = Mock(get=lambda _: stored, request=Mock(return_value=stored))
     apply.settle(api, [wanted])
     assert api.request.call_args.args[2] == {
         "metadata": {"resourceVersion": "7", "annotations": {apply.CLUSTER_DOMAIN: domain}},

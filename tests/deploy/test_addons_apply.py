@@ -97,6 +97,7 @@ def test_a_webhook_that_is_down_fails_only_a_change(api: Api) -> None:
     apply.settle(api, objects)
     refusing = Mock(get=api.get, request=Mock(side_effect=APIError(500, "failed calling webhook")))
     apply.settle(refusing, objects)
+    refusing.request.assert_not_called()
     service = next(obj for obj in objects if obj["kind"] == "Service")
     for change in (
         {"spec": {"selector": {"new": "label"}}},
@@ -137,7 +138,7 @@ def test_only_our_own_object_gets_a_missing_hint(
 ) -> None:
     client = Mock(Api)
     client.get.return_value = found
-    client.request.side_effect = [APIError(409, "already exists"), found]
+    client.request.return_value = found
     apply.settle(client, [storage_class(wanted)])
     patches = [call.args[2] for call in client.request.call_args_list if call.args[0] == "PATCH"]
     assert patches == ([{"metadata": {"annotations": HINT}}] if patched else [])

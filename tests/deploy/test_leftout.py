@@ -19,6 +19,7 @@ from deploy.access.goals import Reporter
 from deploy.access.readiness import lacks_only_network
 from deploy.addons import apply, leftout, table
 from deploy.addons.folders import LEFT_OUT, REMOVED, Folders, changes_folder, content
+from deploy.addons.webhooks import Writer
 from deploy.bringup import diagnostics, podnetwork
 from deploy.bringup.goals import DNS_READY, HANDED_OVER, Goals, applied
 from deploy.bringup.plan import METRICS_POD, Plan
@@ -101,6 +102,7 @@ def test_both_ways_leave_an_add_on_out_alike(
 ) -> None:
     found, withdraw = parsed(addons={addon.field: by_command}), Mock()
     monkeypatch.setattr(Plan, "withdraw", withdraw)
+    monkeypatch.setattr(Writer, "webhooks", lambda _: [])
     folders = Folders(found, State("one", tmp_path))
     if by_command:
         folders.write(f"{addon.name}.yaml", REMOVED)

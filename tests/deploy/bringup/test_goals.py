@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -55,13 +56,25 @@ def test_daemons_start_when_they_can_succeed(goals: Goals) -> None:
     )
     for earlier, later in (
         (goals.api_responds, apiclients.STARTED),
-        ("add-on 12-cloud-controller-manager applied", apiclients.STARTED),
-        ("add-on 15-network-policy applied", apiclients.STARTED),
         (DNS_SERVICE, applied(table.DNS)),
         (DNS_SERVICE, "add-on 30-metrics-server applied"),
         ("worker-2: node Ready", applied(table.DNS)),
     ):
         assert order.index(earlier) < order.index(later)
+
+
+@pytest.mark.parametrize("are_applied", [True, False])
+def test_the_clients_start_after_one_attempt_to_apply_their_roles(goals: Goals, are_applied: bool) -> None:
+    roles = [applied(addon) for addon in table.ADDONS.values() if not addon.has_pods]
+    probed: list[str] = []
+
+    def probe(name: str) -> str | None:
+        probed.append(name)
+        return "a webhook is down" if name in roles and not are_applied else None
+
+    recorded = [replace(goal, probe=partial(probe, goal.name)) for goal in goals.all()]
+    pursue(recorded, timeout=0, on_reached=Mock())
+    assert set(roles) <= set(probed[: probed.index(apiclients.STARTED)])
 
 
 def test_only_the_servers_start_at_once(tmp_path: Path) -> None:

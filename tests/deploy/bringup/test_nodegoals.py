@@ -197,7 +197,7 @@ def test_the_manager_gets_all_add_ons_at_once_except_removed_ones(
         assert goals[applied(table.DNS)].probe() == "its image is not imported yet"
         goals[f"{name}: DNS imported"].probe()
     for addon in (each for each in table.ADDONS.values() if each.name != "40-webui"):
-        server.fail("", 500, times=2)  # the write, and the look whether it was needed
+        server.fail("", 500)
         assert goals[applied(addon)].probe() == "500: the test's fault"
         assert goals[HANDED_OVER].probe() == f"waits for: {applied(addon)}"
         assert list(folders.copies()) == ["40-webui.yaml"]
