@@ -48,7 +48,12 @@ class Duplicate(NamedTuple):
 
 
 def build(
-    content: str | bytes, limit: int | None = None, *, for_api: bool = True, undecoded: bool = False
+    content: str | bytes,
+    limit: int | None = None,
+    *,
+    for_api: bool = True,
+    undecoded: bool = False,
+    max_values: float = math.inf,
 ) -> tuple[list[Node], list[Duplicate]]:
     """The documents, at most `limit`, and their duplicate keys. Raises Invalid and YAMLError.
 
@@ -57,7 +62,7 @@ def build(
     """
     parser = yaml.CSafeLoader(content)
     try:
-        reader = _Reader(parser, for_api=for_api, undecoded=undecoded)
+        reader = _Reader(parser, for_api=for_api, undecoded=undecoded, max_values=max_values)
         return list(itertools.islice(reader.documents(), limit)), reader.duplicates
     except yaml.MarkedYAMLError as error:
         # libyaml reads ahead, so it can reach its own, higher limit first.
@@ -112,9 +117,9 @@ def _explain(error: yaml.YAMLError) -> str:
 class _Reader:
     """Builds nodes from the events of a parser. Its methods raise Invalid."""
 
-    def __init__(self, parser: Any, *, for_api: bool, undecoded: bool) -> None:
+    def __init__(self, parser: Any, *, for_api: bool, undecoded: bool, max_values: float) -> None:
         self._next = parser.get_event
-        self._for_api, self._undecoded = for_api, undecoded
+        self._for_api, self._undecoded, self._max_values = for_api, undecoded, max_values
         self._anchors: dict[str, Node] = {}
         self._path: list[str | int] = []
         self._nodes = self._copied_nodes = self._copied_text = 0
@@ -136,6 +141,8 @@ class _Reader:
     def _node(self, event: Any) -> Node:
         self._nodes += 1
         kind, line = type(event), event.start_mark.line + 1
+        if self._nodes > self._max_values:
+            raise Invalid("", f"the file has more than {self._max_values:,} keys and values", line)
         if kind is yaml.ScalarEvent:
             if self._undecoded and REPLACEMENT in event.value:
                 raise self._invalid("the text is not UTF-8; save the file in that encoding", line)

@@ -6,6 +6,7 @@ Scalars mean what they mean to Kubernetes (`yamlvalues`). A key that appears twi
 from __future__ import annotations
 
 import contextlib
+import math
 import re
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -18,6 +19,7 @@ from apimachinery.yamlnodes import Invalid as Invalid
 from apimachinery.yamlnodes import Node as Node
 
 MAX_BYTES = 32 * 1024 * 1024
+MAX_VALUES = 500_000  # in a file with one document; it takes minutes to read as many as fit into MAX_BYTES
 NEAR = 50  # lines before a syntax error in which its cause is looked for
 _CONTROL = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x84\x86-\x9f\ufffe\uffff]")
 _BREAK = re.compile("\r\n|[\n\r\x85\u2028\u2029]")
@@ -42,7 +44,13 @@ def content_of(path: Path) -> bytes:
         return file.read(MAX_BYTES + 1)
 
 
-def documents(content: bytes, *, for_api: bool = False, repeated: list[Invalid] | None = None) -> list[Node]:
+def documents(
+    content: bytes,
+    *,
+    for_api: bool = False,
+    repeated: list[Invalid] | None = None,
+    max_values: float = math.inf,
+) -> list[Node]:
     """The documents of a file that are not empty. Raises Invalid.
 
     Keys stay as they are written, except `for_api`: kubectl sends the key `on` as `true`, and `010` as `8`.
@@ -56,7 +64,9 @@ def documents(content: bytes, *, for_api: bool = False, repeated: list[Invalid] 
         raise Invalid("", f"not YAML: it has the control character {control[0]!r}", line)
     undecoded = yamlvalues.REPLACEMENT.encode() not in content
     try:
-        found, duplicates = yamlvalues.build(text, for_api=for_api, undecoded=undecoded)
+        found, duplicates = yamlvalues.build(
+            text, for_api=for_api, undecoded=undecoded, max_values=max_values
+        )
     except yaml.YAMLError as error:
         raise _not_yaml(error, text) from None
     flaws = [each.flaw for each in duplicates if each.flaw is not None]
@@ -69,7 +79,7 @@ def documents(content: bytes, *, for_api: bool = False, repeated: list[Invalid] 
 
 def document(content: bytes, empty: Node | None = None, repeated: list[Invalid] | None = None) -> Node:
     """The only document of a file, or `empty` if it has none. Raises Invalid."""
-    found = documents(content, repeated=repeated) or ([] if empty is None else [empty])
+    found = documents(content, repeated=repeated, max_values=MAX_VALUES) or ([] if empty is None else [empty])
     if not found:
         raise Invalid("", "the file is empty")
     if len(found) > 1:

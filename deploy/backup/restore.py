@@ -14,7 +14,7 @@ from deploy.backup.archive import BackupError, Content
 from deploy.inventory import objects, replacement
 from deploy.inventory.folders import Inventory
 from deploy.inventory.volumes import format_names
-from deploy.plan import folder, losses
+from deploy.plan import folder, losses, sizes
 from deploy.plan.state import State
 from deploy.system.scratch import guarded
 from deploy.topology import Topology
@@ -77,6 +77,7 @@ def into_local_cluster(
         exists = folder.has_cluster(state.root)
         chosen = choose(content) if choose else topology
         made = fitting.fitted(content, chosen, images.inherited(chosen, state))
+        sizes.refuse_too_many(chosen, made.original)
         if exists and stop_old is None:
             raise ClusterExists(_exists_already(file, topology, state))
         new = State(state.name, content.folder / "new")

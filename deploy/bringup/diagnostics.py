@@ -22,7 +22,8 @@ from deploy.topology import ROUTER, Topology
 
 FULL_BYTES = 32 << 20
 FULL_FILES = 1000
-WANTED_BYTES = 2 << 30
+WANTED_BYTES = 2 << 30  # for up to WANTED_NODES nodes
+WANTED_NODES, BYTES_PER_NODE = 3, 160 << 20  # each node unpacks its own copy of Hardway's images
 
 
 @dataclass(frozen=True)
@@ -49,15 +50,16 @@ def free_space(path: Path) -> FreeSpace:
     return FreeSpace(blocks * about.f_frsize, about.f_favail if about.f_files else None)
 
 
-def disk(path: Path, left: FreeSpace) -> Finding:
-    """Check that the disk with the cluster's state has enough free space and inodes."""
+def disk(path: Path, left: FreeSpace, nodes: int = 0) -> Finding:
+    """Check that the disk with the cluster's state has enough free space and inodes for this many nodes."""
     fix = "free some space there, or choose another disk with --state"
     if left.files is not None and left.files < FULL_FILES:
         return Finding(Topic.DISK, "", f"the disk of {path} is full: only {left.files} inodes are free", fix)
     if left.size < FULL_BYTES:
         return Finding(Topic.DISK, "", f"the disk of {path} is full: {left.size >> 20} MiB are free", fix)
-    detail = f"{left.size >> 20} MiB free for {path}, {WANTED_BYTES >> 20} MiB wanted"
-    return check(Topic.DISK, left.size >= WANTED_BYTES, detail, fix, fatal=False)
+    wanted = WANTED_BYTES + BYTES_PER_NODE * max(nodes - WANTED_NODES, 0)
+    detail = f"{left.size >> 20} MiB free for {path}, {wanted >> 20} MiB wanted"
+    return check(Topic.DISK, left.size >= wanted, detail, fix, fatal=False)
 
 
 def crash(host: str, unit: UnitStatus, log: Sequence[str]) -> Finding:

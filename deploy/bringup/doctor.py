@@ -21,9 +21,10 @@ from typing import Any
 from componentbase import installed
 from deploy import ROOT
 from deploy.access.control import Control
-from deploy.bringup import diagnostics, extras, noproxy
+from deploy.bringup import applied, diagnostics, extras, noproxy
 from deploy.bringup.finding import Finding, Topic, check, not_checked
 from deploy.gateway import claim, ports
+from deploy.plan import sizes
 from deploy.plan.configs import Machine
 from deploy.plan.state import State
 from deploy.system import (
@@ -46,7 +47,9 @@ INOTIFY_PER_WORKER = 16
 INOTIFY_FILE = Path("/proc/sys/fs/inotify/max_user_instances")
 ROUTES = ("ip", "-4", "-json", "route", "show", "table", "all")  # a VPN often has its own routing table
 WIDEST_NETWORK = 8  # bits; wider routes are default routes, which a VPN may write as two halves
-MEMORY_NEEDED = 2 << 30
+# Memory in MiB: for the daemons' shared code, the add-ons and a few pods, and for each controller and node.
+# These are about twice the idle use, and add up to 2 GiB for the default cluster.
+MEMORY_SHARED, MEMORY_PER_CONTROLLER, MEMORY_PER_NODE = 608, 300, 180
 OLDEST_CONTAINERD = (1, 6)
 PROFILED = ("x86_64", "aarch64")  # CPU types for which the embedded runtime has a seccomp profile
 
@@ -229,7 +232,7 @@ def _inotify(topology: Topology) -> Finding:
         "inotify",
         limit - used >= needed,
         detail,
-        f"sudo sysctl -w fs.inotify.max_user_instances={limit * 4}",
+        f"sudo sysctl -w fs.inotify.max_user_instances={max(limit * 4, used + needed)}",
         fatal=False,
     )
 
@@ -248,13 +251,18 @@ def _ipv6() -> Finding:
     return check("IPv6", True, "supported by the kernel")
 
 
-def _memory() -> Finding:
+def _memory(topology: Topology) -> Finding:
     fields = dict(
         line.split(":", 1) for line in Path("/proc/meminfo").read_text().splitlines() if ":" in line
     )
-    available = int(fields.get("MemAvailable", "0 kB").split()[0]) * 1024
-    detail = f"{available >> 20} MiB available, {MEMORY_NEEDED >> 20} MiB wanted"
-    return check("memory", available >= MEMORY_NEEDED, detail, "stop other programs", fatal=False)
+    available = int(fields.get("MemAvailable", "0 kB").split()[0]) >> 10
+    controllers, nodes = len(topology.by_role("controller")), len(topology.nodes)
+    needed = MEMORY_SHARED + MEMORY_PER_CONTROLLER * controllers + MEMORY_PER_NODE * nodes
+    detail, advice = (
+        f"{available} MiB available, {needed} MiB wanted",
+        "stop other programs, or use fewer hosts",
+    )
+    return check("memory", available >= needed, detail, advice, fatal=False)
 
 
 def _port(topology: Topology) -> Finding:
@@ -376,7 +384,7 @@ def examine(topology: Topology, state: Path, *, cluster_up: bool) -> Iterator[Fi
         if topology.runtime == "containerd":
             yield _containerd(topology)
     yield from extras.runtimes(topology)
-    yield (disk := diagnostics.disk(state, diagnostics.free_space(state)))
+    yield (disk := diagnostics.disk(state, diagnostics.free_space(state), len(topology.nodes)))
     if root.ok:
         yield _cgroups(topology)
         yield (possible := _namespaces())
@@ -393,7 +401,7 @@ def examine(topology: Topology, state: Path, *, cluster_up: bool) -> Iterator[Fi
     if topology.network.ipv6:
         yield _ipv6()
     yield _inotify(topology)
-    yield _memory()
+    yield _memory(topology)
     yield addresses(topology)
     if not cluster_up:
         yield _port(topology)
@@ -411,6 +419,7 @@ def before_start(topology: Topology, state: Path, *, cluster_up: bool) -> list[F
 
 def report(topology: Topology, state: State, closed: str) -> list[Finding]:
     """Run all checks of `hardway doctor`. `closed` is the reason why egress is unavailable, if it is."""
+    sizes.refuse_too_many(topology, applied.load(state.root))
     balancer = topology.by_role("balancer")[0].name
     up = Control(balancer, state.socket(balancer)).is_up()
     results = [

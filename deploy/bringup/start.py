@@ -28,7 +28,7 @@ from deploy.hosts import network, staticpods
 from deploy.hosts import start as hosts
 from deploy.hosts.start import HostPlan
 from deploy.images import stock
-from deploy.plan import configs, losses
+from deploy.plan import configs, losses, sizes
 from deploy.plan.units import OUTSIDE_FD_VARIABLE, Unit, packages_of
 from deploy.system import cgroups, namespaces
 from deploy.system.background import Background
@@ -51,6 +51,7 @@ class Start:
 
     def preflight(self, down: Sequence[Host]) -> None:
         """Run the preflight checks. Raises UpError, which lists everything that is missing."""
+        sizes.refuse_too_many(self.plan.topology, applied.load(self.plan.state.root))
         if self.plan.topology.runtime == "embedded" and not self.plan.topology.network.has_pod_network:
             raise UpError(
                 "network.podNetwork: none needs containerd: the embedded runtime does not call CNI plugins"

@@ -23,7 +23,7 @@ from deploy.access.goals import Goal, Missed, Reporter, pursue
 from deploy.access.readiness import deployment_problem, node_problem, refused
 from deploy.addons import leftout, table
 from deploy.addons.webhooks import Writer
-from deploy.bringup import clusterinfo
+from deploy.bringup import applied, clusterinfo
 from deploy.bringup import up as local
 from deploy.bringup.plan import Plan
 from deploy.hosts import keycopies
@@ -32,7 +32,7 @@ from deploy.machines import facts, members, plan, scripts
 from deploy.machines.package import Package
 from deploy.machines.packager import Packing
 from deploy.machines.ssh import MachineError, Remote, each
-from deploy.plan import folder
+from deploy.plan import folder, sizes
 from deploy.plan.state import State
 from deploy.topology import Host, Topology
 
@@ -81,6 +81,7 @@ class Up:
 
     def examine(self) -> None:
         """Run the preflight checks on all machines. Raises MachineError, which lists every problem."""
+        sizes.refuse_too_many(self.topology, applied.load(self.state.root))
         for host, found in zip(self.topology.hosts, each(self.topology.hosts, self.look), strict=True):
             self.found[host.name] = found
         self.report.step(f"{len(self.found)} machines are reachable")

@@ -11,13 +11,24 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from deploy.advice import hardway
-from deploy.topology import TopologyError, api_address_of
+from deploy.topology import Topology, TopologyError, api_address_of
 from deploy.topology.fields import BOTH_ROLES
 
 Document = dict[str, Any]
 # Each role's first address in the router's network, and its maximum number of hosts.
 FIRST_ADDRESS = {"controller": 10, "worker": 20}
 MAX_HOSTS = {"controller": 9, "worker": 200}
+
+
+def refuse_too_many(topology: Topology, existing: Topology | None) -> None:
+    """Raise TopologyError if a topology has more hosts than the limit, and more than the `existing` one.
+
+    Earlier releases did not limit a topology file, and their clusters and backups must keep working.
+    """
+    for role, most in MAX_HOSTS.items():
+        count = sum(host.role == role for host in topology.hosts)
+        if count > max(most, sum(host.role == role for host in existing.hosts) if existing else 0):
+            raise TopologyError(f"hosts: a cluster can have at most {most} {role}s, but this one has {count}")
 
 
 def named(document: Mapping[str, Any], name: str) -> Document:
@@ -72,7 +83,7 @@ def with_host(document: Mapping[str, Any], role: str, name: str = "") -> Documen
     if name and any(host["name"] == name for host in document["hosts"]):
         raise TopologyError(f"host {name} already exists; if it is down, run `{hardway('up')}` to start it")
     found = next(_free(document, role), None)
-    if found is None:
+    if found is None or _count(document, role) >= MAX_HOSTS[role]:
         raise TopologyError(f"a cluster can have at most {MAX_HOSTS[role]} {role}s")
     host = {"name": name or found[0], "role": role, "address": found[1]}
     last = max(at for at, each in enumerate(document["hosts"]) if role_of(each) in (role, "controller"))

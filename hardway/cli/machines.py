@@ -10,12 +10,13 @@ from apimachinery.userfiles.outputs import Output, tar_with
 from componentbase.flags import parse_duration
 from deploy.access.api import Api
 from deploy.access.goals import Reporter
+from deploy.bringup import applied
 from deploy.bringup.up import DEFAULT_TIMEOUT
 from deploy.machines import scripts, tokens
 from deploy.machines.packager import Packing
 from deploy.machines.reboot import Reboot
 from deploy.machines.ssh import Remote
-from deploy.plan import folder
+from deploy.plan import folder, sizes
 from hardway.cli import draining
 from hardway.cli.context import Context
 
@@ -40,6 +41,7 @@ def bundle(context: Context) -> int:
     paths = {host: to / f"{context.topology.name}-{host.name}.tar" for host in hosts}
     for path in paths.values():
         BUNDLE.check(path)
+    sizes.refuse_too_many(context.topology, applied.load(context.state.root))
     record = context.recorder()
     folder.claim(context.state.root, machines=True)
     record()
