@@ -29,6 +29,7 @@ class Goal:
     - `after` is a goal that must be reached first, so that no CPU is spent on a probe that is certain to
       fail.
     - `prefers` are goals that should be reached first. They delay this goal by at most WAIT_TIMEOUT seconds.
+    - `progress` returns a value that changes while a long action advances.
     - `stage` is the line that a brief report prints when all goals of that stage are reached.
     """
 
@@ -39,6 +40,7 @@ class Goal:
     early: bool = False
     after: str = ""
     prefers: tuple[str, ...] = ()
+    progress: Callable[[], object] = lambda: None
     stage: str = ""
 
 

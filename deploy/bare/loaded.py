@@ -8,7 +8,8 @@ from deploy.access.goals import Goal, pursue
 from deploy.advice import hardway
 from deploy.bare import layout
 from deploy.bare.access import with_containerd
-from deploy.images import cleanup, nodes, retired, stored
+from deploy.images import cleanup, retired, stored
+from deploy.images.catchup import CatchUp
 from deploy.plan.state import State
 
 TIMEOUT = 600.0
@@ -19,7 +20,7 @@ def catch_up(state: State, say: Callable[[str], None]) -> None:
     if not stored.current(state.images) and not retired.read(state.images):
         return
     running = with_containerd(state)
-    goals = [Goal(node.host, nodes.Catch(node, state.images, lambda: True)) for node in running]
+    goals = [Goal(node.host, CatchUp(node, state.images)) for node in running]
     for missed in pursue(goals, timeout=TIMEOUT, on_reached=lambda _: None):
         say(f"warning: {missed.goal.name} is missing images from `{hardway('load')}`: {missed.problem}")
     workers = cleanup.Workers.of_cluster(running, state.kubeconfig, are_all=len(running) == len(layout.NODES))

@@ -22,14 +22,14 @@ from deploy.addons import apply, leftout, table
 from deploy.addons.folders import Folders, content
 from deploy.addons.table import AddOn
 from deploy.addons.webhooks import Writer
-from deploy.bringup import apiclients, clusterinfo, doctor, nodelabels
+from deploy.bringup import apiclients, clusterinfo, doctor, loadedimages, nodelabels
 from deploy.bringup.dualstack import pod_ranges
 from deploy.bringup.imagegoals import Building, ImageArchive, ImageGoal, ImageImport, Images
 from deploy.bringup.plan import Plan
 from deploy.gateway import urls
 from deploy.hosts import staticpods
 from deploy.hosts.files import write_files
-from deploy.images import nodes, stored
+from deploy.images.catchup import CatchUp
 from deploy.plan import configs, handlers
 from deploy.plan.steps import CLUSTER_DNS, CONTROL_PLANE, ETCD, WORKERS, Step
 from deploy.topology import API_PORT, ROUTER, Host
@@ -64,7 +64,8 @@ class Goals:
 
     A node counts as Ready only if its kubelet has reported after `since`, unless its host is among those that
     `were_up`. If `holds` is true, the hosts delay their API clients until a goal releases them. `labelled`
-    names the hosts that had labels in the previous topology.
+    names the hosts that had labels in the previous topology. If `imports_first` is true, each kubelet is
+    started once its node has the loaded images.
     """
 
     plan: Plan
@@ -74,6 +75,7 @@ class Goals:
     labelled: Collection[str] = ()
     were_up: Collection[Host] = ()
     listings: dict[str, str] = field(default_factory=dict)  # see `ImageImport`
+    imports_first: bool = False
     _imports: dict[tuple[str, str], ImageGoal] = field(default_factory=dict)
     _applied: set[str] = field(default_factory=set)
 
@@ -190,10 +192,13 @@ class Goals:
         topology, state = self.plan.topology, self.plan.state
         kubelet, basic = state.log(host.name, "kubelet"), self._image(host, self.images.basic)
         yield self._image_goal(host, self.images.basic)
-        if topology.runtime != "embedded" and any(state.images.glob(stored.PATTERN)):
-            loaded = nodes.Catch(self.plan.control(host), state.images, lambda: basic.done)
-            yield Goal(f"{host.name}: loaded images imported", loaded, basic.logs, acts=True)
         after = self.api_responds
+        if self.imports_first or loadedimages.are_imported(self.plan):
+            control = self.plan.control(host)
+            images = loadedimages.imported(CatchUp(control, state.images, lambda: basic.done), basic.logs)
+            yield images
+            if self.imports_first:
+                yield loadedimages.kubelet_started(control, images)
         if host.pod_cidr is None and topology.network.has_pod_network:
             name = f"{host.name}: pods' network configured"
             # All nodes get their CIDRs at about the same time. Until then, poll only the first node.

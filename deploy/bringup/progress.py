@@ -26,12 +26,13 @@ class Progress:
         self._report, self._causes, self._timeout, self._clock = report, causes, timeout, clock
         self._stage_of_pending = {goal.name: goal.stage for goal in goals}
         self._total = len(self._stage_of_pending)
-        self._reached_at = self._said_at = clock()
+        self._advanced_at = self._said_at = clock()
         self._is_slow = False
+        self._seen: dict[str, object] = {}
         self._named_webhooks: set[str] = set()
 
     def reached(self, goal: Goal) -> None:
-        self._reached_at = self._said_at = self._clock()
+        self._advanced_at = self._said_at = self._clock()
         self._stage_of_pending.pop(goal.name, None)
         if not self._report.brief:
             self._report.step(goal.name)
@@ -43,6 +44,7 @@ class Progress:
 
         After a long silence, also print why it is pending.
         """
+        self._note_advances(pending)
         self._name_webhooks(pending)
         first = next((each for each in pending if not each.problem.startswith(WAITS_FOR)), pending[0])
         if self._report.brief:
@@ -57,6 +59,12 @@ class Progress:
             self._report.step(f"warning: {cause}")
         self._said_at, self._is_slow = self._clock(), bool(causes)
 
+    def _note_advances(self, pending: Sequence[Missed]) -> None:
+        seen = {each.goal.name: each.goal.progress() for each in pending}
+        if any(value != self._seen.get(name) for name, value in seen.items()):
+            self._advanced_at = self._clock()
+        self._seen = seen
+
     def _name_webhooks(self, pending: Sequence[Missed]) -> None:
         """Print once for each webhook that a goal waits for it."""
         for each in pending:
@@ -66,5 +74,5 @@ class Progress:
                 self._report.step(f"waiting for {each.goal.name}: {waits}")
 
     def goes_on(self) -> bool:
-        """Return True if a goal was reached within the timeout, which is extended on a slow machine."""
-        return self._clock() - self._reached_at < self._timeout * (SLOW_FACTOR if self._is_slow else 1)
+        """Return True if a goal has advanced within the timeout, which is extended on a slow machine."""
+        return self._clock() - self._advanced_at < self._timeout * (SLOW_FACTOR if self._is_slow else 1)

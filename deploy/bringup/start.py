@@ -19,7 +19,7 @@ from deploy import ExpectedError
 from deploy.access import runtimes
 from deploy.access.goals import Reporter
 from deploy.addons import leftout
-from deploy.bringup import apiclients, applied, doctor, podnetwork, preload
+from deploy.bringup import apiclients, applied, doctor, loadedimages, podnetwork, preload
 from deploy.bringup.finding import render
 from deploy.bringup.plan import Plan
 from deploy.gateway import claim, router
@@ -43,11 +43,16 @@ class UpError(ExpectedError):
 
 @dataclass
 class Start:
-    """Starts a cluster's stopped hosts. If `holds` is true, their API clients wait to be released."""
+    """Starts a cluster's stopped hosts.
+
+    If `holds` is true, their API clients wait to be released. If `imports_first` is true, their kubelets stay
+    stopped, and the caller starts them as `loadedimages` describes.
+    """
 
     plan: Plan
     report: Reporter
     holds: bool = False
+    imports_first: bool = False
 
     def preflight(self, down: Sequence[Host]) -> None:
         """Run the preflight checks. Raises UpError, which lists everything that is missing."""
@@ -182,6 +187,8 @@ class Start:
             )
         if self.holds:
             units = apiclients.hold(units)
+        if self.imports_first:
+            units = loadedimages.without_kubelet(units)
         topology, files = self.plan.topology, self.plan.files(host, machine)
         initiator = topology.network.lends_initiator and topology.runs_pods(host)
         is_replaced = any(share.at == SHARED_DIRECTORY for share in topology.shares_of(host))

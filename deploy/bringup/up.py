@@ -17,7 +17,7 @@ from deploy.access.goals import Goal, Missed, Reporter, pursue
 from deploy.access.readiness import refused
 from deploy.addons import leftout
 from deploy.addons.folders import Folders
-from deploy.bringup import apiclients, applied, imagegoals, pressure, removal, renewal, updates
+from deploy.bringup import apiclients, applied, imagegoals, loadedimages, pressure, removal, renewal, updates
 from deploy.bringup.crashloop import Watch
 from deploy.bringup.down import finish_shutdowns
 from deploy.bringup.drainrules import DEFAULTS, DrainOptions
@@ -49,7 +49,7 @@ def default_timeout(topology: Topology) -> float:
 
 @dataclass
 class BringUp:
-    """One run of `up`. If `follows_progress` is true, the timeout restarts whenever a goal is reached."""
+    """One run of `up`. If `follows_progress` is true, the timeout restarts whenever a goal advances."""
 
     plan: Plan
     report: Reporter
@@ -71,7 +71,7 @@ class BringUp:
         up = [host for host in topology.hosts if self.plan.control(host).is_up()]
         down = [host for host in topology.hosts if host not in up]
         holds = not topology.has_static_pods and not any(host.role == "controller" for host in up)
-        start = Start(self.plan, self.report, holds)
+        start = Start(self.plan, self.report, holds, loadedimages.are_imported(self.plan))
         self.refuse_changes(up)
         self.refuse_incomplete_hosts(up)
         former = FormerWorkers(topology, state, self.report.step)
@@ -88,12 +88,12 @@ class BringUp:
         on_accepted()
         changed = self.plan.make_certificates(self.report).changed
         with imagegoals.building(self.plan) as images:
-            goals = Goals(self.plan, images, now(), holds, labelled, up, self.listings)
+            goals = Goals(self.plan, images, now(), holds, labelled, up, self.listings, start.imports_first)
             self._before_the_start(up, new_admin=any(name.startswith("admin.pem") for name in changed))
             start.run(down)
             origins.remember(self.plan.state, self.plan.daemons_image.references[0], sources.at_import())
             updates.update_hosts(topology, self.plan.state, up)
-            self._start_stopped_units(up)
+            self._start_stopped_units(up, imports_first=start.imports_first)
             self._renew_certificates(up, goals)
             for copy in sorted(keys.copies(state) - copies):
                 self.report.step(f"a key on a host was replaced by the cluster's; the old one is in {copy}")
@@ -180,11 +180,13 @@ class BringUp:
         if new_admin and router.control(state).is_up():
             renewal.restart(router.control(state), ["gateway"])  # it holds the administrator's certificate
 
-    def _start_stopped_units(self, up: Iterable[Host]) -> None:
+    def _start_stopped_units(self, up: Iterable[Host], *, imports_first: bool) -> None:
         for host in up:
             with contextlib.suppress(HostDown, Refused):
                 control = self.plan.control(host)
                 for name, unit in control.units().items():
+                    if imports_first and name == loadedimages.KUBELET and unit.is_stopped:
+                        continue  # a goal starts it
                     is_wanted = name != leftout.METRICS_UNIT or self.plan.includes(leftout.METRICS)
                     if is_wanted and (unit.is_stopped or apiclients.is_held(unit)):
                         control.call("start", unit=name)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import subprocess
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -14,7 +14,6 @@ from deploy.access.host import HostAccess
 from deploy.images import pinning, stored
 from deploy.images.stored import Stored
 from ociimage import substitutes
-from ociimage.errors import BadImage
 
 FILE_IMPORT_TIMEOUT = 120.0
 LIST_TIMEOUT = 10.0
@@ -212,41 +211,3 @@ def explain(output: str) -> str:
     return (output.strip().splitlines() or ["the import failed with no output"])[-1].removeprefix("ctr: ")[
         -300:
     ]
-
-
-@dataclass
-class Catch:
-    """A readiness check that imports and pins the previously loaded images that a worker is missing.
-
-    The archives are imported from oldest to newest, because the newer one wins if two share an image name.
-    """
-
-    control: HostAccess
-    directory: Path
-    after: Callable[[], bool]  # returns True once the images that `up` builds have been imported
-    _running: Import | None = None
-
-    def __call__(self) -> str | None:
-        if not self.after():
-            return "waiting for the standard images"
-        try:
-            return self._advance()
-        except (HostDown, Silent, OSError, BadImage) as error:
-            return str(error)
-
-    def _advance(self) -> str | None:
-        if self._running is not None:
-            if self._running.runs():
-                return f"importing {self._running.archive.references[0]}"
-            done, self._running = self._running, None
-            if problem := done.finish():
-                return f"{done.archive.references[0]}: {problem}"
-        # List again after each import, because an older archive may have taken a newer one's name.
-        there = present(self.control)
-        current = stored.on_node(stored.current(self.directory), self.control.host)
-        waiting = [archive for archive in current if archive.needs_import(there)]
-        if not waiting:
-            pin_loaded(self.control, current)
-            return None
-        self._running = Import(self.control, waiting[0], there).start()
-        return f"importing {waiting[0].references[0]}"

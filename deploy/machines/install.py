@@ -1,6 +1,7 @@
 """Installs one host of a cluster on the machine where it runs. Uses only Python's standard library.
 
     install.py [--timeout SECONDS]   install this folder, start new or changed units, wait until healthy
+      [--without-kubelet]            the same, but leave the kubelet to the next run
     install.py facts                 print the facts that `up` needs about the machine, as JSON
     install.py status                check the health of every unit, and print the problems as JSON
     install.py undo                  roll back the last change
@@ -135,7 +136,7 @@ def write_files(folder: Path, manifest: Mapping[str, Any], before: Mapping[str, 
     write(INSTALLED, json.dumps({**union, "key": manifest["key"]}).encode())
 
 
-def install(folder: Path, timeout: float) -> bool:
+def install(folder: Path, timeout: float, *, has_kubelet: bool = True) -> bool:
     """Install the host package in `folder`. Returns True if all its units become healthy."""
     manifest = json.loads((folder / "manifest.json").read_bytes())
     manifest.setdefault("key", digest_of(packed(folder, ENCRYPTION)))  # the manifest in BEFORE has its own
@@ -162,8 +163,9 @@ def install(folder: Path, timeout: float) -> bool:
     for name in gone:
         attempt("systemctl", "disable", "--now", "--quiet", name)
     give_back(gone, [path for path in record()["files"] if path not in files])
-    start(manifest)
-    works = await_units(manifest["units"], timeout)
+    wanted = [unit for unit in manifest["units"] if has_kubelet or unit["name"] != "kubelet"]
+    start(manifest, wanted)
+    works = await_units(wanted, timeout)
     write(INSTALLED, json.dumps({**manifest, "works": works}).encode())
     return works
 
@@ -192,9 +194,11 @@ def main(words: Sequence[str]) -> int:
         take(words[1], ["etcdlite"])
     elif words[:1] == ["undo"] and len(words) in (1, 3):
         return 0 if undo(float(words[2]) if words[1:2] == ["--timeout"] else TIMEOUT) else 1
-    elif not words or (words[0] == "--timeout" and len(words) == 2):
+    elif not words or (
+        words[0] == "--timeout" and len(words) > 1 and words[2:] in ([], ["--without-kubelet"])
+    ):
         timeout = float(words[1]) if words else TIMEOUT
-        if not install(Path(__file__).resolve().parent, timeout):
+        if not install(Path(__file__).resolve().parent, timeout, has_kubelet=not words[2:]):
             return 1
         print("all services are healthy")
     else:

@@ -12,7 +12,7 @@ import os
 import platform
 import shlex
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
@@ -23,14 +23,17 @@ from deploy.access.goals import Goal, Missed, Reporter, pursue
 from deploy.access.readiness import deployment_problem, node_problem, refused
 from deploy.addons import leftout, table
 from deploy.addons.webhooks import Writer
-from deploy.bringup import applied, clusterinfo
+from deploy.bringup import applied, clusterinfo, loadedimages
 from deploy.bringup import up as local
 from deploy.bringup.plan import Plan
 from deploy.hosts import keycopies
+from deploy.images import stored
+from deploy.images.catchup import CatchUp
 from deploy.inventory import keys
 from deploy.machines import facts, members, plan, scripts
 from deploy.machines.package import Package
 from deploy.machines.packager import Packing
+from deploy.machines.remote import Machine
 from deploy.machines.ssh import MachineError, Remote, each
 from deploy.plan import folder, sizes
 from deploy.plan.state import State
@@ -133,12 +136,24 @@ class Up:
     # -- packages -----------------------------------------------------------------------------------------
 
     def install(self, package: Package) -> None:
-        """Upload a package to its host and install it. Raises MachineError."""
+        """Install a package, and the loaded images before a stopped kubelet starts. Raises MachineError."""
+        host = package.host
+        found, archives = self.found[host.name], stored.current(self.state.images)
+        present = found["blobs"]
+        if host.role == "worker" and "kubelet" not in found["active"] and stored.on_node(archives, host.name):
+            self._run_installer(package, present, "--without-kubelet")
+            images = loadedimages.imported(CatchUp(Machine(host), self.state.images))
+            if missed := loadedimages.reach([images], self.report, self.timeout):
+                raise MachineError(f"{host.name}: its kubelet was not started: {missed[0].problem}")
+            present = [blob.name for blob in package.blobs]
+        self._run_installer(package, present)
+
+    def _run_installer(self, package: Package, present: Collection[str], option: str = "") -> None:
+        """Upload a package without the large files that are `present`, and run its installer."""
         name = package.host.name
-        present = self.found[name]["blobs"]
         remote = Remote(package.host)
         remote.run(RECEIVE, give=lambda stdin: package.write(stdin, present=present))
-        install = f"python3 {INCOMING}/install.py --timeout {self.timeout:.0f} 2>&1"
+        install = f"python3 {INCOMING}/install.py --timeout {self.timeout:.0f} {option} 2>&1"
         install = f"{install}; code=$?; rm -rf {INCOMING}; exit $code"
         code, _ = remote.run(install, on_line=lambda line: self.report.step(f"{name}: {line}"), may_fail=(1,))
         if code != 0:

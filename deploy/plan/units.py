@@ -81,6 +81,7 @@ class Unit:
     - `inherits` lists the file descriptors that it inherits from the supervisor.
     - `wrap` is a command that is prepended to its command line.
     - `held` delays its start until the supervisor is told to start it, or for at most HOLD seconds.
+    - Without `starts_at_boot`, it stays stopped until it is started by name.
     """
 
     name: str
@@ -93,6 +94,7 @@ class Unit:
     inherits: tuple[int, ...] = ()
     wrap: tuple[str, ...] = ()
     held: bool = False
+    starts_at_boot: bool = True
     rules: Rules = field(default_factory=Rules)
 
     def __post_init__(self) -> None:

@@ -16,7 +16,7 @@ from componentbase import version
 from deploy import ROOT, topology
 from deploy.access import kubeconfig
 from deploy.access.api import Api, Unreachable
-from deploy.access.goals import Goal, Reporter, pursue
+from deploy.access.goals import Goal, Reporter
 from deploy.access.readiness import not_isolated
 from deploy.addons import leftout
 from deploy.bringup import (
@@ -25,6 +25,7 @@ from deploy.bringup import (
     diagnostics,
     down,
     drain,
+    loadedimages,
     noproxy,
     passedon,
     pressure,
@@ -42,7 +43,7 @@ from deploy.bringup.up import DEFAULT_TIMEOUT, BringUp, default_timeout
 from deploy.gateway import urls
 from deploy.hosts import files
 from deploy.images import stored
-from deploy.images.nodes import Catch
+from deploy.images.catchup import CatchUp
 from deploy.inventory import objects
 from deploy.inventory.folders import Inventory, former_workers
 from deploy.machines import roster
@@ -291,9 +292,8 @@ def _print_how_to_use(context: Context, report: Reporter, *more: str) -> None:
 def up_on_machines(context: Context) -> int:
     report, timeout = Reporter(), context.arguments.timeout or default_timeout(context.topology)
     _provide_pages(report)
-    missed = Up(context.topology, context.state, report, timeout=timeout).run(context.recorder()) or pursue(
-        _image_goals(context), timeout=timeout, on_reached=lambda goal: report.step(goal.name)
-    )
+    missed = Up(context.topology, context.state, report, timeout=timeout).run(context.recorder())
+    missed = missed or loadedimages.reach(list(_image_goals(context)), report, timeout)
     if missed:
         report.missed(missed)
         return 1
@@ -309,7 +309,7 @@ def _image_goals(context: Context) -> Iterator[Goal]:
     if stored.current(archives):
         for host in roster.workers(context.topology, context.admin_kubeconfig):
             if not roster.problem(host):
-                yield Goal(f"{host.name}: loaded images", Catch(Machine(host), archives, lambda: True))
+                yield loadedimages.imported(CatchUp(Machine(host), archives))
 
 
 def worker_options(parser: argparse.ArgumentParser) -> None:
@@ -325,13 +325,17 @@ def worker_options(parser: argparse.ArgumentParser) -> None:
         "--dry-run", action="store_true", help="only print the plan, or the reasons to refuse"
     )
     draining.options(remove, "options for its pods")
-    for action in (add, remove):
-        action.add_argument(
-            "--timeout",
-            type=draining.seconds,
-            default=DEFAULT_TIMEOUT,
-            help="timeout for each step, in seconds (default: %(default)g)",
-        )
+    add.add_argument(
+        "--timeout",
+        type=draining.seconds,
+        help="seconds to wait for the worker (default: as long as it makes progress)",
+    )
+    remove.add_argument(
+        "--timeout",
+        type=draining.seconds,
+        default=DEFAULT_TIMEOUT,
+        help="timeout for each step, in seconds (default: %(default)g)",
+    )
 
 
 def worker(context: Context) -> int:

@@ -15,9 +15,9 @@ from deploy.images.load import Loader
 
 # containerd's tool with its images in a JSON file. Files beside it make an import fail, before or after the
 # names have been written. The file .slow has the number of calls that fail next,
-# and .no-VERB makes one verb fail.
+# and .no-VERB makes one verb fail. An import lasts while .unpacking exists, and .usage lists the snapshots.
 CTR = """
-import io, json, pathlib, sys, tarfile
+import io, json, pathlib, sys, tarfile, time
 store, command, *names = pathlib.Path(sys.argv[1]), *sys.argv[3:]
 slow = store.with_suffix(".slow")
 if slow.exists() and (failures := int(slow.read_text())):
@@ -26,7 +26,10 @@ if slow.exists() and (failures := int(slow.read_text())):
 images = json.loads(store.read_text())
 held, labels = store.with_suffix(".blobs"), store.with_suffix(".labels")
 labelled = labels.read_text().split() if labels.exists() else []
-if sys.argv[2] == "content":
+if sys.argv[2] == "snapshots":
+    print(store.with_suffix(".usage").read_text())
+    sys.exit()
+elif sys.argv[2] == "content":
     print(held.read_text() if held.exists() else "")
 elif command == "list":
     print("REF TYPE DIGEST SIZE")
@@ -39,6 +42,8 @@ elif command == "label":
     labels.write_text(" ".join([*labelled, names[0]]))
 elif command == "import":
     tar = tarfile.open(fileobj=io.BytesIO(sys.stdin.buffer.read()))
+    while store.with_suffix(".unpacking").exists():
+        time.sleep(0.01)
     if store.with_suffix(".full").exists():
         sys.exit("ctr: write /x: no space left on device")
     with held.open("a") as file:

@@ -13,7 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from deploy.images import cleanup, nodes, retired, stored, usage
+from deploy.images import cleanup, retired, stored, usage
+from deploy.images.catchup import CatchUp
 from deploy.images.load import Loader
 from deploy.inventory import pruning, unusedimages
 from deploy.plan.state import State
@@ -106,7 +107,7 @@ def test_a_replaced_version_stays_pinned_under_its_digest(cluster: Cluster) -> N
 def test_a_new_worker_gets_replaced_versions_but_never_their_tag(cluster: Cluster, tmp_path: Path) -> None:
     old, new = cluster.load("old"), cluster.load("new")
     (tmp_path / "one.json").write_text("{}")
-    catch, tagged = nodes.Catch(cluster.workers.controls[0], cluster.directory, lambda: True), set()
+    catch, tagged = CatchUp(cluster.workers.controls[0], cluster.directory), set()
     while catch() is not None:
         with contextlib.suppress(ValueError):  # the import is writing the file
             tagged.add(cluster.workers.images("one").get(archives.NAME))

@@ -8,7 +8,8 @@ from random import Random
 
 import pytest
 
-from deploy.images import cleanup, nodes, stored
+from deploy.images import cleanup, stored
+from deploy.images.catchup import CatchUp
 from deploy.images.load import Loader
 from deploy.inventory import unusedimages
 from deploy.system import polling
@@ -46,7 +47,7 @@ def test_each_node_has_exactly_what_was_loaded_for_it(seed: int, tmp_path: Path)
 
 
 def catch_up(worker: fakectr.Worker, directory: Path) -> None:
-    catch = nodes.Catch(worker, directory, lambda: True)
+    catch = CatchUp(worker, directory)
     assert any(catch() is None for _ in polling.attempts(60, 0.01))
 
 

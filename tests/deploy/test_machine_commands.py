@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import json
 import os
@@ -23,7 +24,9 @@ from deploy.bringup.drain import DrainError
 from deploy.bringup.plan import Plan
 from deploy.gateway.urls import NotReachable
 from deploy.images import standard
+from deploy.images.catchup import CatchUp
 from deploy.machines import addonfolders, environment, grace, lock, nodeports, plan, roster, sockets, up
+from deploy.machines.package import Package
 from deploy.machines.reboot import Reboot
 from deploy.machines.ssh import FAILED, MachineError
 from deploy.plan import folder
@@ -31,6 +34,7 @@ from deploy.plan.lock import Busy
 from deploy.plan.state import State
 from deploy.plan.units import ADDONS
 from deploy.topology import Topology
+from tests.deploy import archives
 from tests.deploy.bringup.livecluster import NODES, LiveCluster
 from tests.deploy.bringup.stubhosts import Lines, TemporaryState
 from tests.deploy.machinetopology import DOCUMENT, FAR, GOOD
@@ -365,3 +369,33 @@ def test_ports_are_held_open_while_other_machines_try_them() -> None:
     assert failures == {"127.0.0.1:83": "Connection refused"}
     done = subprocess.run([*hold, "192.0.2.1", "81"], input=b"", capture_output=True)
     assert done.stderr.startswith(b"port 81 of 192.0.2.1: Cannot assign")
+
+
+@pytest.mark.parametrize(
+    ("active", "problem", "steps"),
+    [
+        ([], None, ["--without-kubelet", "import", ""]),
+        ([], "its disk is full", ["--without-kubelet", "import"]),
+        (["kubelet"], None, [""]),
+    ],
+)
+def test_a_stopped_kubelet_starts_after_the_loaded_images(
+    packed: Machines,
+    monkeypatch: pytest.MonkeyPatch,
+    active: list[str],
+    problem: str | None,
+    steps: list[str],
+) -> None:
+    done: list[str] = []
+
+    def run_installer(self: up.Up, package: Package, present: object, option: str = "") -> None:
+        done.extend([option] if package.host.role == "worker" else [])
+
+    archives.oci(packed.state.images / "loaded-0123.tar")
+    packed.set_facts("worker-0", active=active)
+    monkeypatch.setattr(up.Up, "_run_installer", run_installer)
+    monkeypatch.setattr(CatchUp, "__call__", lambda _: done.append("import") or problem)
+    failure = pytest.raises(MachineError, match=f"^worker-0: its kubelet was not started: {problem}$")
+    with failure if problem else contextlib.nullcontext():
+        packed.up()
+    assert done == steps

@@ -537,3 +537,13 @@ def test_units_that_do_not_work_are_named_with_their_logs(
         "dead does not work: does not run",
         *(f"    {number}" for number in range(12, 20)),
     ]
+
+
+def test_the_kubelet_can_be_left_to_the_next_run(machine: PrivateMachine) -> None:
+    machine.writable(folder := Path(install.__file__).parent)
+    package(units=("x", "kubelet"), folder=folder)
+    assert install.main(["--timeout", "1", "--without-kubelet"]) == 0
+    assert names("active") == names("enabled") == ["x"]
+    assert install.main(["--timeout", "1"]) == 0
+    assert sorted(names("active")) == sorted(names("enabled")) == ["kubelet", "x"]
+    assert machine.commands("systemctl").count("systemctl restart x") == 1

@@ -14,6 +14,7 @@ from types import SimpleNamespace
 import pytest
 
 from deploy.images import cleanup, delivery, folder, nodes, stored
+from deploy.images.catchup import CatchUp
 from deploy.images.load import Loader
 from tests.deploy import archives
 from tests.deploy.fakectr import Worker, Workers
@@ -187,7 +188,7 @@ def test_a_worker_that_comes_later_catches_up(
     expected = workers.images("one")
     (tmp_path / "late.json").write_text(json.dumps({two: expected[two]}))
     arrived: list[bool] = []
-    catch = nodes.Catch(Worker("late", tmp_path / "late"), tmp_path / "images", lambda: bool(arrived))
+    catch = CatchUp(Worker("late", tmp_path / "late"), tmp_path / "images", lambda: bool(arrived))
     assert catch() == "waiting for the standard images"
     arrived.append(True)
     while catch() is not None:
@@ -235,7 +236,7 @@ def test_an_archive_of_a_release_has_its_layers_inside(workers: Workers, tmp_pat
     directory = tmp_path / "images"
     directory.mkdir()
     archives.oci(directory / "loaded-0123.tar", archives.NAME, "docker.io/library/web:2")
-    catch = nodes.Catch(workers.controls[0], directory, lambda: True)
+    catch = CatchUp(workers.controls[0], directory)
     while (lacking := catch()) is not None:
         assert lacking.startswith("importing")
     assert workers.loader().remove(["web:2"]) == 0

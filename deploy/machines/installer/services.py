@@ -61,16 +61,16 @@ def joining(service: str) -> str:
     return f"[Service]\nExecStart=\n{found}"
 
 
-def start(manifest: Mapping[str, Any]) -> None:
-    """Start all units in order, and restart those whose files have changed."""
-    names = [unit["name"] for unit in manifest["units"]]
+def start(manifest: Mapping[str, Any], units: Sequence[Mapping[str, Any]]) -> None:
+    """Start these units of a manifest in order, and restart those whose files have changed."""
+    names = [unit["name"] for unit in units]
     JOIN.unlink(missing_ok=True)
     if manifest["joins"]:
         write(JOIN, joining((UNITS / "etcdlite.service").read_text()).encode(), 0o644)
     run("systemctl", "daemon-reload")
     run("systemctl", "enable", "--quiet", *names)
     started = read(STARTED, {})
-    wanted = {unit["name"]: fingerprint(unit, manifest) for unit in manifest["units"]}
+    wanted = {unit["name"]: fingerprint(unit, manifest) for unit in units}
     # Stop each unit before the units it depends on, so that it can complete its requests.
     for name in reversed(names):
         if started.get(name) != wanted[name] and active(name):

@@ -1,7 +1,8 @@
 """Starts hosts of a running cluster: `python -m hardway.chaos.faults.poweron TOPOLOGY STATE HOST...`.
 
-The hosts start as with `hardway up`, but this waits only for their init processes. A host that belongs to the
-labs starts as with `hardway lab hosts`, because `up` would overwrite the files that the reader has written.
+The hosts start as with `hardway up`, but this waits only for their init processes and their loaded images.
+A host that belongs to the labs starts as with `hardway lab hosts`, because `up` would overwrite the files
+that the reader has written.
 """
 
 from __future__ import annotations
@@ -12,12 +13,16 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from deploy.access.goals import Reporter
+from deploy.bringup import loadedimages
 from deploy.bringup.barestart import BareStart
 from deploy.bringup.plan import Plan
 from deploy.bringup.start import Start
+from deploy.bringup.up import DEFAULT_TIMEOUT
 from deploy.hosts.edits import Edits
+from deploy.images.catchup import CatchUp
 from deploy.plan.lock import Busy
 from deploy.system import polling
+from deploy.topology import Host
 from hardway.chaos.cluster import UNDOING_FAULTS, Cluster
 from hardway.chaos.faults import locks
 
@@ -44,7 +49,20 @@ def _start(cluster: Cluster, names: list[str]) -> None:
             BareStart(Plan(cluster.topology, cluster.state, steps=()), report).fork(down)
         elif down:
             plan.make_certificates(report)
-            Start(plan, report).run(down)
+            start = Start(plan, report, imports_first=loadedimages.are_imported(plan))
+            start.run(down)
+            if start.imports_first:
+                _start_kubelets(plan, [host for host in down if plan.topology.runs_pods(host)], report)
+
+
+def _start_kubelets(plan: Plan, nodes: list[Host], report: Reporter) -> None:
+    """Import the images that were loaded while these nodes were off, and then start their kubelets."""
+    goals = []
+    for control in map(plan.control, nodes):
+        images = loadedimages.imported(CatchUp(control, plan.state.images))
+        goals += [images, loadedimages.kubelet_started(control, images)]
+    if missed := loadedimages.reach(goals, report, DEFAULT_TIMEOUT):
+        sys.exit(f"{missed[0].goal.name}: {missed[0].problem}")
 
 
 def main(argv: list[str]) -> int:
