@@ -8,14 +8,13 @@ import yaml
 
 from apimachinery.userfiles import nodes
 from deploy import topology
-from deploy.bringup import diagnostics, doctor
+from deploy.bringup import applied, diagnostics, doctor
 from deploy.bringup.plan import Plan
 from deploy.bringup.start import Start
 from deploy.machines.up import Up
 from deploy.plan import sizes
 from deploy.plan.state import State
 from deploy.topology import TopologyError
-from deploy.topology.origin import APPLIED
 from tests.deploy.bringup.stubhosts import Lines
 
 
@@ -45,9 +44,10 @@ def test_a_file_has_the_limit_of_the_options(
 
 
 def test_an_existing_larger_cluster_opens_but_cannot_grow(tmp_path: Path) -> None:
-    (tmp_path / APPLIED).write_text(yaml.safe_dump(document(11, 250)))
-    existing = topology.load(tmp_path / APPLIED)
-    sizes.refuse_too_many(existing, existing)
+    (file := tmp_path / "large.yaml").write_text(yaml.safe_dump(document(11, 250)))
+    applied.Snapshot.of(file).record(tmp_path)
+    existing = applied.load(tmp_path)
+    sizes.refuse_too_many(topology.load(file), existing)
     sizes.refuse_too_many(topology.parse(document(9, 200)), None)
     with pytest.raises(TopologyError, match="at most 200 workers"):
         sizes.refuse_too_many(topology.parse(document(11, 251)), existing)

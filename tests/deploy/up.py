@@ -18,7 +18,7 @@ class Up(Plan):
     has: tuple[str, ...] = ()
 
     def control(self, host: Host) -> Any:
-        return SimpleNamespace(units=lambda: dict.fromkeys(self.has), pid=lambda: 1)
+        return SimpleNamespace(host=host.name, units=lambda: dict.fromkeys(self.has), pid=lambda: 1)
 
     def root(self, host: Host) -> Path:
         return self.state.root

@@ -23,11 +23,11 @@ from tests.deploy.bringup.livecluster import LiveCluster
 from tests.deploy.bringup.runningcluster import Running, any_machine, boot
 from tests.deploy.bringup.stubhosts import SMALL, Lines, StubHosts, TemporaryState
 from tests.deploy.fakectr import Workers
+from tests.deploy.up import Up
 from tests.support.polling import poll
 
 __all__ = ["any_machine"]
 pytestmark = pytest.mark.medium
-WITH_CONTAINERD = replace(SMALL, runtime="containerd")
 
 
 def load_while_down(directory: Path, scratch: Path) -> None:
@@ -52,7 +52,7 @@ def test_a_kubelet_waits_only_for_images_that_containerd_must_import(
 
 
 def test_static_pods_wait_for_the_images_but_the_import_needs_no_api(state: TemporaryState) -> None:
-    plan = Plan(replace(WITH_CONTAINERD, control_plane="pods"), state)
+    plan = Up(replace(SMALL, runtime="containerd", control_plane="pods"), state)
     early = {goal.name: goal for goal in Goals(plan, Mock(), imports_first=True).all() if goal.early}
     assert early[early["controller-0: kubelet started"].after].name == "controller-0: loaded images imported"
 
