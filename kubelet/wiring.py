@@ -56,6 +56,7 @@ from kubelet.pods.resources import cgroup_of_pods, cgroup_parent
 from kubelet.pods.spec import about_container
 from kubelet.pods.static import is_static
 from kubelet.runtime.cache import RuntimeCache
+from kubelet.runtime.interrupted import Interrupted
 from kubelet.runtime.logfiles import LogFiles
 from kubelet.runtime.rates import Rates
 from kubelet.sync.actions import ActionRunner
@@ -157,7 +158,13 @@ class Parts(ABC):
         self.allocatable = allocatable(self.spec, self.machine)
         self._share_of_pods = reserved.of_all_pods(self.settings.config, self.machine, self.allocatable)
         self.cgroup_driver = CgroupDriver(lambda: self._runtime_features().systemd_cgroups)
-        self.cache = RuntimeCache(self.runtime, self.clock, self._wake_pod, self._termination_message_file)
+        self.cache = RuntimeCache(
+            self.runtime,
+            self.clock,
+            self._wake_pod,
+            self._termination_message_file,
+            Interrupted(self.settings.root),
+        )
         self.rates = Rates(self.clock.now())
         self.devices = DeviceManager(self.settings.root, self.clock, self._tasks, self._needs_devices)
         dra_drivers = Drivers(self.settings.node_name, self.client, self.clock)

@@ -4,6 +4,8 @@ By default all failures are alike. With a failure policy the user tells them apa
 use up a retry, and an exit code that means "bad input" should not get one. With a success policy, some of the
 indexes are enough, such as the leader's. In both, the first rule that matches decides.
 
+Unlike upstream, a pod or container that Hardway itself has interrupted uses up no retry.
+
 Upstream: `pod_failure_policy.go` and `success_policy.go` in `pkg/controller/job`.
 """
 
@@ -12,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
-from apimachinery import objects
+from apimachinery import interruptions, objects
 from apimachinery.api import ContainerStatus, Job, Pod, PodFailurePolicyOnExitCodesRequirement
 from controllers import pods
 from controllers.job import indexes, jobspec
@@ -28,6 +30,8 @@ class Decision:
 
 def match_failure_policy(job: Job, pod: Pod) -> Decision:
     """What the failure of this pod means for the Job (`matchPodFailurePolicy`)."""
+    if interruptions.is_drained(pod):
+        return Decision("Ignore")
     policy = objects.spec(job).get("podFailurePolicy") or {}
     for number, rule in enumerate(policy.get("rules") or ()):
         action = rule.get("action", "Count")
@@ -93,6 +97,7 @@ def restarts_exhausted(job: Job, owned: Iterable[Pod]) -> bool:
     for pod in owned:
         if pods.phase(pod) in ("Running", "Pending"):
             restarts += sum(container.get("restartCount", 0) for container in _all_container_statuses(pod))
+            restarts -= interruptions.restarts(pod)
     return restarts > 0 and restarts >= jobspec.backoff_limit(job)
 
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from apimachinery import interruptions
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy import topology as topologies
@@ -90,11 +91,19 @@ def fitted(content: Content, topology: Topology, kept: Collection[str] = ()) -> 
         renamed,
         None if topology.on_machines else _takes_pods(stored),
     )
-    etcd.change_objects(content.snapshot, placement.changed, keyring)
+    etcd.change_objects(
+        content.snapshot, placement.changed | _interrupted(stored | placement.changed), keyring
+    )
     registry = "" if topology.on_machines else topology.local_registry_name or ""
     gone = [*placement.gone, *plan.losses(content.about, stored, registry, kept)]
     registries = plan.former_registries(content.about, stored, registry)
     return Restoration(content, topology, original, stored, renamed, placement, saved, gone, registries)
+
+
+def _interrupted(stored: Mapping[str, Object]) -> dict[str, Object]:
+    """Return the pods that had running containers, with a status that makes their kubelet run those again."""
+    pods = {key: each for key, each in stored.items() if key.startswith(volumes.STORED_PODS)}
+    return {key: new for key, pod in pods.items() if (new := interruptions.after_restore(pod)) != pod}
 
 
 def _check_network(about: archive.About, topology: Topology) -> None:

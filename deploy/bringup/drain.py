@@ -8,6 +8,7 @@ from collections.abc import Callable
 from functools import partial
 from http import HTTPStatus
 
+from apimachinery import interruptions
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy import ExpectedError
@@ -97,6 +98,8 @@ class Drain:
 
     def evict(self, pod: Object) -> None:
         """Evict a pod, respecting its disruption budget, and wait until it is gone."""
+        if o.spec(pod).get("restartPolicy", "Always") != "Always" and not o.is_terminating(pod):
+            self._mark_as_drained(pod)
         if not wait(lambda: self._gone(pod) or self._evicted(pod), self._timeout):
             collection = {objects.BUDGETS: objects.FOR_PLACEMENT[objects.BUDGETS]}
             budgets = objects.from_api(self._api, collection).values()
@@ -105,6 +108,13 @@ class Drain:
             raise DrainError(f"{self._node}: pod {o.key(pod)} cannot be evicted{cause}")
         if not wait(lambda: self._gone(pod), self._timeout):
             raise DrainError(f"{self._node}: timed out waiting for pod {o.key(pod)} to terminate")
+
+    def _mark_as_drained(self, pod: Object) -> None:
+        """Keep the pod from succeeding if it exits with 0 on its stop signal, and from using up a retry."""
+        patch = {"metadata": {"uid": o.uid(pod), "annotations": {interruptions.DRAINED: "true"}}}
+        # Policy webhooks seldom judge the status. The patch is refused if another pod has the name by now.
+        with ignoring(HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.UNPROCESSABLE_CONTENT):
+            self._api.request("PATCH", f"{_path(pod)}/status", patch, MERGE)
 
     def _has_tied_volume(self, pod: Object) -> bool:
         if not (claims := volumes.claims_of(pod)):

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from apimachinery import interruptions
 from apimachinery import objects as o
 from apimachinery.api import Pod, PodCondition, PodSpec, PodStatus
 from apimachinery.podresources import is_sidecar
@@ -35,6 +36,7 @@ OWN_CONDITIONS = (
     "PodScheduled",
     DISRUPTION_TARGET,
     "AllContainersRestarting",
+    interruptions.RESTARTS,
     *RESIZE_CONDITIONS,
 )
 
@@ -58,6 +60,9 @@ def compute_conditions(pod: Pod, view: PodView, status: PodStatus, facts: Facts)
         conditions.append(_disruption_condition(facts.failure))
     if can_restart_all(spec):
         conditions.append(_all_restarting_condition(view, status["phase"]))
+    # Only under this policy does a Job count restarts.
+    if spec.get("restartPolicy") == "OnFailure" and (count := _new_restarts_after_interruption(pod, view)):
+        conditions.append(interruptions.restarts_condition(interruptions.restarts(pod) + count))
     if status["phase"] not in TERMINAL_PHASES:
         conditions += _resize_conditions(facts.resize)
 
@@ -84,6 +89,24 @@ def conditions_of_others(status: PodStatus) -> list[PodCondition]:
     """The conditions that controllers have set, for example for a readiness gate."""
     conditions = status.get("conditions") or ()
     return [condition for condition in conditions if condition["type"] not in OWN_CONDITIONS]
+
+
+def _new_restarts_after_interruption(pod: Pod, view: PodView) -> int:
+    """Count the restarts that an interruption has caused, and that the pod's previous status lacks.
+
+    They include those of init containers that had succeeded, and ran again in the new sandbox.
+    """
+    if not any(each.interrupted for each in view.containers + view.sandboxes):
+        return 0
+    old = o.status(pod)
+    statuses = [*(old.get("initContainerStatuses") or ()), *(old.get("containerStatuses") or ())]
+    reported = {status["name"]: status.get("restartCount", 0) for status in statuses}
+    inits = {each["name"] for each in pod["spec"].get("initContainers", []) if not is_sidecar(each)}
+    return sum(
+        each.interrupted or (each.name in inits and each.exit_code == 0)
+        for each in view.containers
+        if each is not view.latest(each.name) and each.attempt >= reported.get(each.name, 0)
+    )
 
 
 def _transition_time(condition: PodCondition, old: PodCondition | None, now: float) -> str:

@@ -8,6 +8,7 @@ status for each name. So a status is made from the newest two containers of that
     running              running                      the exit of the one before
     exited               terminated                   the exit of the one before
     exited, in back-off  waiting (CrashLoopBackOff)   its own exit
+    interrupted          waiting (ContainerCreating)  its own exit
 
 A container is *outdated* if a rule with the action RestartAllContainers has matched since its creation.
 
@@ -19,6 +20,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import cast
 
+from apimachinery import interruptions
 from apimachinery import objects as o
 from apimachinery.api import (
     Container,
@@ -230,6 +232,10 @@ def _set_exited(
         # The user needs both: why it does not run now, and how it ended.
         status["lastState"] = status["state"]
         status["state"] = _waiting_state(waiting)
+    elif will_restart and current.interrupted:
+        # Under the policy Never, the API would not let it run again after the state `terminated`.
+        status["lastState"] = status["state"]
+        status["state"] = {"waiting": interruptions.WAITING.copy()}
 
 
 def _waiting_state(waiting: Waiting) -> ContainerState:

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
+from apimachinery import interruptions
 from apimachinery import objects as o
 from kubelet.pods.observed import EXITED, ContainerView, PodView
 
@@ -64,4 +65,5 @@ def _recalled(reported: Mapping[str, Any], attempt: int, termination: Mapping[st
         message=termination.get("message") or "",
         image=reported.get("image") or "",
         image_ref=reported.get("imageID") or "",
+        interrupted=termination.get("reason") == interruptions.REASON,
     )

@@ -91,6 +91,8 @@ class ContainerView:
     """True if a probe had it killed. This and `outdated` are set by `restarts.mark_for_restart`."""
     outdated: bool = False
     """True if the pod has begun to restart all its containers since this one was created."""
+    interrupted: bool = False
+    """True if Hardway has begun to stop it (`apimachinery.interruptions`). It then runs again."""
 
     @property
     def alive(self) -> bool:
@@ -114,6 +116,8 @@ class SandboxView:
     ips: tuple[str, ...] = ()
     stopped: bool = False
     """True if the kubelet stopped the sandbox. The runtime does not distinguish this from a crash."""
+    interrupted: bool = False
+    """True if it was ready when Hardway began to stop the host."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,6 +12,7 @@ A *sandbox* holds what the containers of a pod share, above all the network. The
 5. When no regular container will run again, the sidecars and the sandbox are stopped.
 6. If an exit matches a rule with the action RestartAllContainers, the pod begins a new *round*. All its
    containers are then *outdated*: they are killed, and it starts again at rule 2, in the same sandbox.
+7. A container that Hardway has *interrupted*, as `down` does, runs again under any restart policy.
 
 A plan holds only what can be done now. A pod with one init container needs two:
 
@@ -211,7 +212,15 @@ class _Planner:
         for container in self._regular_containers:
             if container.get("restartPolicy") or container.get("restartPolicyRules"):
                 return False
-        return bool(self._view.sandboxes and self._view.containers)
+        return bool(self._view.sandboxes and self._view.containers) and not self._was_interrupted()
+
+    def _was_interrupted(self) -> bool:
+        """Return True if Hardway has ended the pod's last run, even if no container ran at that moment."""
+        used = {container.sandbox_id for container in self._view.containers}
+        last = next((sandbox for sandbox in self._view.sandboxes if sandbox.id in used), None)
+        if last is None:  # after a restore, the containers are known only from the status
+            return any(container.interrupted for container in self._view.containers)
+        return last.interrupted
 
     def pod_has_finished(self) -> bool:
         """Return True if no regular container will run again. Sidecars do not keep a pod alive."""
@@ -307,6 +316,9 @@ class _Planner:
         elif current.state == CREATED:
             # The kubelet was interrupted between the calls that create and start it.
             self._plan_replacement(current, f"{kind} {name} was created but never started", init=init)
+        elif current.interrupted:
+            # The command that stopped the host did not finish. The container may have had its signal.
+            self._plan_replacement(current, f"{kind} {name} was interrupted, will be restarted", init=init)
         elif init and not is_sidecar(container):
             # It has no probes. Not even a new image interrupts it, because its work would be half done.
             return

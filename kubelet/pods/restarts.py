@@ -35,9 +35,9 @@ def should_restart(container: Container, policy: str, exited: ContainerView) -> 
     """Return True if an exited container should be restarted.
 
     Its own rules are checked first, then its own policy (KEP-5307), then the pod's policy. A container that
-    was killed by a probe counts as failed, whatever its exit code.
+    was killed by a probe counts as failed, whatever its exit code. An interrupted one always runs again.
     """
-    if exited.outdated or _action(container, exited.exit_code):
+    if exited.outdated or exited.interrupted or _action(container, exited.exit_code):
         return True
     policy = container.get("restartPolicy") or policy
     return policy == "Always" or (policy == "OnFailure" and (exited.exit_code != 0 or exited.unhealthy))
@@ -61,7 +61,8 @@ def mark_for_restart(spec: Mapping[str, Any], view: PodView, unhealthy: Collecti
         return int(container.annotations.get(ROUND, 0))
 
     def finishes_round(each: ContainerView) -> bool:
-        return each.state == EXITED and _action(declared.get(each.name, {}), each.exit_code) == RESTART_ALL
+        has_own_exit = each.state == EXITED and not each.interrupted
+        return has_own_exit and _action(declared.get(each.name, {}), each.exit_code) == RESTART_ALL
 
     latest = max((own_round(each) + finishes_round(each) for each in view.containers), default=0)
     containers = tuple(

@@ -24,6 +24,7 @@ from kubelet.cri.pb import api_pb2 as pb
 from kubelet.pods import observed
 from kubelet.pods.behaviour import OOM_KILLED
 from kubelet.pods.observed import ContainerView, PodView, SandboxView
+from kubelet.runtime.interrupted import Interrupted
 
 log = logging.getLogger(__name__)
 
@@ -57,7 +58,9 @@ class RuntimeCache:
         clock: Clock,
         on_change: Callable[[str], None],
         message_file: Callable[[str, str, int], Path],
+        interrupted: Interrupted,
     ) -> None:
+        self._interrupted = interrupted
         self._runtime = runtime
         self._clock = clock
         self._on_change = on_change
@@ -145,6 +148,15 @@ class RuntimeCache:
         await self._read(uid, await self._list({observed.POD_UID: uid}))
         return self.view(uid)
 
+    async def interrupt(self, view: PodView) -> None:
+        """Record that Hardway is the cause if the pod's living containers exit from now on."""
+        ids = [each.id for each in view.containers if each.alive and not each.interrupted]
+        known = {part.id for pod in self._views.values() for part in pod.containers + pod.sandboxes}
+        try:
+            await asyncio.to_thread(self._interrupted.add, ids, known)
+        except OSError as error:  # the pod must stop on a full disk too, and this kubelet remembers the ids
+            log.warning("interrupted containers are not recorded: %s", error, extra={"uid": view.uid})
+
     async def _read(self, uid: str, listed: Listed) -> None:
         sandboxes, containers = listed.sandboxes.get(uid, []), listed.containers.get(uid, [])
         parts: list[SandboxView | ContainerView] = []
@@ -152,13 +164,14 @@ class RuntimeCache:
         for sandbox in sandboxes:
             labels = sandbox.labels
             try:
-                parts.append(observed.sandbox_view((await self._runtime.sandbox_status(sandbox.id)).status))
+                status = (await self._runtime.sandbox_status(sandbox.id)).status
+                parts.append(self._interrupted.mark_sandbox(observed.sandbox_view(status)))
             except NotFound:
                 continue
         for container in containers:
             labels = container.labels
             try:
-                parts.append(await self._container(uid, container))
+                parts.append(self._interrupted.mark_container(await self._container(uid, container)))
             except NotFound:
                 continue
         if self._read_from.get(uid, 0) > listed.number:

@@ -26,6 +26,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
+from apimachinery import interruptions
 from apimachinery import objects as o
 from apimachinery.api import Pod
 from componentbase.clock import Clock
@@ -35,6 +36,7 @@ from kubelet.pods.conditions import DISRUPTION_TARGET, conditions_by_type
 from kubelet.pods.lifecycle import (
     DISRUPTION_REASONS,
     EVICTED,
+    NODE_SHUTDOWN,
     TERMINAL_PHASES,
     Admission,
     Deletion,
@@ -269,6 +271,9 @@ class PodSyncer:
         if work.mark_stopped_sandboxes(view).needs_stop:
             self.reporter.report_status(work, view)
             pod_ip = primary_pod_ip(work.pod["spec"], view, self.host_ips)
+            is_shutdown = work.failure is not None and work.failure.reason == NODE_SHUTDOWN
+            if is_shutdown or interruptions.is_drained(work.wanted):
+                await self.cache.interrupt(view)
             await self.stopper.kill_pod(work.pod, view, work.grace, pod_ip)
             work.note_stopped_sandboxes(view)
             # Volumes are removed next, so the runtime's success is not taken on trust.

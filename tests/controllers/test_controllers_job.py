@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from apimachinery import interruptions
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from controllers.job import JobController, backoff, indexes, policy
@@ -260,6 +261,16 @@ def test_restarts_use_up_the_limit_with_on_failure() -> None:
     assert reason(owner, running) == ""
     running["status"]["containerStatuses"][0]["restartCount"] = 2
     assert reason(owner, running) == "BackoffLimitExceeded"
+    running["status"]["conditions"].append(interruptions.restarts_condition(1))
+    assert reason(owner, running) == ""
+
+
+@pytest.mark.parametrize("phase", ["Running", "Failed"])
+def test_a_pod_that_hardway_has_evicted_uses_up_no_retry(phase: str) -> None:
+    owner, marked = job(backoffLimit=0), {interruptions.DRAINED: "true"}
+    assert reason(owner, pod(owner, phase, annotations=marked, deletionTimestamp=make.START)) == ""
+    assert reason(owner, pod(owner, phase, deletionTimestamp=make.START)) == "BackoffLimitExceeded"
+    assert reason(owner, pod(owner, "Failed", annotations=marked)) == "BackoffLimitExceeded"
 
 
 # -- pods ----------------------------------------------------------------------------------------------------

@@ -22,6 +22,7 @@ from kubelet.cri.interface import RuntimeFailure, Unavailable, instrumented
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.embedded import detach
 from kubelet.runtime.cache import RuntimeCache
+from kubelet.runtime.interrupted import Interrupted
 from kubelet.sync.probeworkers import Probes
 from tests.kubelet.builders import container, pod, sandbox, seen, view
 from tests.kubelet.criconfigs import sandbox_config
@@ -115,7 +116,9 @@ def test_a_pod_that_cannot_be_read_hides_no_other(tmp_path: Path) -> None:
         nonlocal broken
         runtime = Half(RealClock().now)
         runtime.add_images(["busybox:1.36"])
-        cache = RuntimeCache(runtime, RealClock(), reported.append, lambda *_: tmp_path / "none")
+        cache = RuntimeCache(
+            runtime, RealClock(), reported.append, lambda *_: tmp_path / "none", Interrupted(tmp_path)
+        )
         for name in ("a", "b", "c"):
             made = await runtime.run_sandbox(sandbox_config(tmp_path, name))
             broken = made if name == "b" else broken

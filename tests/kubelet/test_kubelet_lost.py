@@ -16,6 +16,7 @@ from kubelet.cri.pb import api_pb2 as pb
 from kubelet.pods.config import NodeFacts, sandbox_config
 from kubelet.pods.observed import POD_UID
 from kubelet.runtime.cache import RuntimeCache
+from kubelet.runtime.interrupted import Interrupted
 from tests.kubelet.builders import container, pod
 from tests.kubelet.world import World
 
@@ -25,7 +26,9 @@ Play = Callable[..., None]
 def test_a_slow_relist_does_not_undo_what_a_worker_has_read(monkeypatch: pytest.MonkeyPatch) -> None:
     async def test() -> None:
         runtime, listed, go_on = FakeRuntime(RealClock().now), asyncio.Event(), asyncio.Event()
-        cache = RuntimeCache(runtime, RealClock(), lambda _: None, lambda *_: Path("/nowhere"))
+        cache = RuntimeCache(
+            runtime, RealClock(), lambda _: None, lambda *_: Path("/nowhere"), Interrupted(Path("/nowhere"))
+        )
 
         async def slowly(_labels: object) -> list[pb.Container]:
             monkeypatch.undo()
@@ -48,7 +51,9 @@ def test_a_slow_relist_does_not_undo_what_a_worker_has_read(monkeypatch: pytest.
 def test_reading_one_pod_lists_no_other_pod(monkeypatch: pytest.MonkeyPatch) -> None:
     async def test() -> None:
         runtime, listed = FakeRuntime(RealClock().now), []
-        cache = RuntimeCache(runtime, RealClock(), lambda _: None, lambda *_: Path("/nowhere"))
+        cache = RuntimeCache(
+            runtime, RealClock(), lambda _: None, lambda *_: Path("/nowhere"), Interrupted(Path("/nowhere"))
+        )
         runtime.add_images(["busybox"])
         for uid in map(str, range(100)):
             config = pb.PodSandboxConfig(metadata={"name": uid, "uid": uid}, labels={POD_UID: uid})

@@ -15,6 +15,7 @@ from kubelet.cri.interface import RuntimeFailure, Unavailable, Unimplemented
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.pods.observed import POD_UID
 from kubelet.runtime.cache import KILLED, REASON_WITHIN, RuntimeCache
+from kubelet.runtime.interrupted import Interrupted
 from kubelet.runtime.pleg import Relister
 
 
@@ -91,7 +92,7 @@ def test_the_cache_is_not_settled_while_a_pod_must_be_read_again(cause: str, tmp
         ended = pb.ContainerStatus(id="c", state=pb.CONTAINER_EXITED, labels=labels)
         responses = [RuntimeFailure("broken"), ended] if cause == "it cannot be read" else [killed, killed]
         runtime.container_status.side_effect = responses
-        cache = RuntimeCache(runtime, clock, Mock(), lambda *_: tmp_path / "message")
+        cache = RuntimeCache(runtime, clock, Mock(), lambda *_: tmp_path / "message", Interrupted(tmp_path))
         await cache.relist()
         assert not cache.settled
         clock.advance(REASON_WITHIN)

@@ -19,6 +19,7 @@ from deploy.bringup import clusters, recovery
 from deploy.hosts import keycopies, staticpods
 from deploy.images import stored
 from deploy.inventory import objects, volumes
+from deploy.inventory.keys import Keyring
 from deploy.plan import losses, sizes
 from deploy.plan.folder import has_cluster
 from deploy.plan.state import State
@@ -333,3 +334,15 @@ def test_a_copy_listens_for_its_host_ports_on_an_address_of_its_own() -> None:
         topology.parse(each).host_ports for each in (original, topologies.renamed(original, "b"))
     )
     assert after == replace(before, listen_address=f"{topology.loopback_of('b')}.1") != before
+
+
+def test_the_containers_that_ran_at_the_backup_are_restored_as_interrupted(
+    mine: Old, hosts: Hosts, tmp_path: Path
+) -> None:
+    statuses = [{"name": "c", "containerID": "x://1", "state": {"running": {}}, "ready": True}]
+    job = {"metadata": {"name": "job", "namespace": "default"}, "status": {"containerStatuses": statuses}}
+    back_up(mine, hosts, values("/registry/pods/", job))
+    made = fitting.fitted(archive.read(mine.file, tmp_path / "unpacked"), topology.parse(DEFAULT))
+    pod = objects.decoded(etcd.values(made.content.snapshot), Keyring(b""))["/registry/pods/default/job"]
+    [status] = pod["status"]["containerStatuses"]
+    assert (status["lastState"]["terminated"]["reason"], status["ready"]) == ("Interrupted", False)

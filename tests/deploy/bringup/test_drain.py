@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from apimachinery import interruptions
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy.access.api import APIError, Unreachable
@@ -224,3 +225,14 @@ def test_a_patch_of_a_node_is_made_again_after_a_conflict(cluster: LiveCluster) 
         cluster.server.fail("PATCH", code, times=times)
         with pytest.raises(error):
             drain.patch_node(cluster.api, "worker-0", lambda node: {"metadata": {}})
+
+
+@pytest.mark.parametrize(("policy", "is_marked"), [("Never", True), ("OnFailure", True), ("Always", False)])
+def test_a_pod_that_could_succeed_is_marked_before_its_eviction(
+    cluster: LiveCluster, policy: str, is_marked: bool
+) -> None:
+    cluster.add("Pod", "web", "worker-0", restartPolicy=policy)
+    cluster.server.fail(EVICTION, 500)
+    with pytest.raises(DrainError):
+        run(cluster, force=True)
+    assert (interruptions.DRAINED in o.annotations_of(cluster.api.get(f"{PODS}/web-0"))) is is_marked
