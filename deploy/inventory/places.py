@@ -17,7 +17,8 @@ from deploy.topology import Topology
 PROVISIONED = Settings().directory  # holds the default class's volumes, each in a folder `pvc-<uid>`
 # The parts of a host's folder in the state. A path is stored under the first prefix that matches.
 PARTS = {"/var/lib": "var-lib", "/var/log": "var-log", "/etc": "etc", "/": "root"}
-IN_MEMORY = ("/tmp", "/run", "/dev", "/proc", "/sys")
+IN_MEMORY = ("/tmp", "/run", "/dev")
+OF_THE_KERNEL = ("/proc", "/sys")
 # Paths that the node itself owns. A new node creates them itself, and must not get another node's.
 NODE_OWNED_PATHS = (
     *(wellknown.KUBELET_ROOT, wellknown.EMBEDDED_ROOT, "/var/lib/containerd", "/var/lib/cni"),
@@ -74,6 +75,8 @@ def find(topology: Topology, state: State, host: str, given: str) -> Place:
             return Place(reason=f"which is the machine's folder {share.folder}", is_shared=True)
     if path.is_relative_to(SHARED_DIRECTORY):
         return Place(reason="which all nodes share", is_shared=True)
+    if _is_of_the_kernel(Path(path)):
+        return Place(reason="which is a device or another file of the machine's kernel", is_shared=True)
     if is_below(Path(path), IN_MEMORY):
         return Place(reason="which a host keeps only in memory", is_in_memory=True)
     has_a_part = any(PurePosixPath(top).is_relative_to(path) for top in PARTS)
@@ -83,6 +86,12 @@ def find(topology: Topology, state: State, host: str, given: str) -> Place:
     ):
         return Place(reason="which has the node's own files")
     return Place(folder_of(path))
+
+
+def _is_of_the_kernel(path: Path) -> bool:
+    """Return True for a path such as /dev/loop0, whose content does not end with a host."""
+    is_device = path.is_relative_to("/dev") and (path.is_block_device() or path.is_char_device())
+    return is_device or path == Path("/dev") or is_below(path, OF_THE_KERNEL)
 
 
 def _resolved(base: Path, path: PurePosixPath) -> PurePosixPath:
