@@ -18,6 +18,7 @@ from deploy.access.unitstatus import UnitStatus, from_supervisor
 from deploy.system import hostenvironment, namespaces, polling
 
 ASKS_FOR_A_SOCKET = b'{"command": "socket"}\n'
+FORKED = b"{}\n"
 RESERVED = "is in use by `hardway debug`"
 TIMEOUT = 5.0
 REFRESH_TIMEOUT = 1.0
@@ -25,7 +26,7 @@ LIMIT = 1 << 20
 QUEUE_POLL = 0.01
 SEND_ATTEMPTS = 3
 STOP_TIMEOUT = 30.0
-STOP_POLL = 0.05
+STOP_POLL = 0.01
 
 
 class HostDown(Exception):
@@ -153,6 +154,19 @@ class Control:
             connection.settimeout(timeout)
             with connection.makefile(errors="replace") as stream:
                 return stream.read()
+
+    def fork(self, module: str, arguments: Sequence[str]) -> socket.socket:
+        """Run a module that the supervisor has imported, and return the connection to its input and output.
+
+        Raises HostDown, Refused or OSError.
+        """
+        connection = self._send(_request("fork", {"module": module, "arguments": arguments}))
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(connection)
+            if connection.recv(len(FORKED), socket.MSG_WAITALL) != FORKED:
+                raise Refused(f"{self.host}: the supervisor cannot run {module}")
+            stack.pop_all()
+        return connection
 
     def stop(self, unit: str, number: int = signal.SIGTERM) -> None:
         """Stop a unit and wait until it has exited. Raises HostDown or Refused."""

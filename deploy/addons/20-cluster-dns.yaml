@@ -146,6 +146,8 @@ spec:
     metadata:
       labels:
         k8s-app: kube-dns
+      annotations:
+        hardway.dev/wait-at-cluster-stop: "false"  # no client is left that would need its `lameduck` time
     spec:
       serviceAccountName: clusterdns
       dnsPolicy: Default

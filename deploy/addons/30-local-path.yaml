@@ -153,6 +153,8 @@ spec:
     metadata:
       labels:
         app: local-path-provisioner
+      annotations:
+        hardway.dev/wait-at-cluster-stop: "false"  # it has nothing to save
     spec:
       serviceAccountName: local-path-provisioner
       priorityClassName: system-cluster-critical

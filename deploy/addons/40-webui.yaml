@@ -42,6 +42,8 @@ spec:
     metadata:
       labels:
         k8s-app: webui
+      annotations:
+        hardway.dev/wait-at-cluster-stop: "false"  # it has nothing to save
     spec:
       serviceAccountName: webui
       automountServiceAccountToken: false

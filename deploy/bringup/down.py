@@ -3,24 +3,22 @@
 from __future__ import annotations
 
 import contextlib
-import os
-import signal
-from collections.abc import Callable, Iterator, Sequence
+import math
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 
-from apimachinery import objects as o
+from apimachinery.objects import Object
 from deploy.access import kubeconfig
 from deploy.access.control import Control, HostDown, Refused
-from deploy.bringup import grace, nfs
-from deploy.hosts import network, staticpods, storage
+from deploy.bringup import grace, nfs, stoporder
+from deploy.bringup.localnode import LocalNode
+from deploy.hosts import network, storage
 from deploy.hosts import start as hosts
-from deploy.inventory import objects
+from deploy.inventory import objects, volumes
 from deploy.inventory.folders import Inventory
 from deploy.plan import configs, folder
 from deploy.plan.state import State
-from deploy.plan.units import static_units
 from deploy.system import cgroups, polling
 from deploy.topology import Host, Topology
 
@@ -58,15 +56,9 @@ def release_leases(state: State, topology: Topology) -> None:
     """Stop the daemons that use leader election while an API server is still up to release their Leases.
 
     Otherwise the next `up` would wait until the leases expire. A host that does not respond is skipped, and
-    its daemons exit when the host does.
+    its daemons exit when the host does. Static pods have stopped before.
     """
-    if not topology.has_static_pods:
-        _stop_on_controllers(state, topology, ELECTED + ELECTED_ADDONS)
-        return
-    pids: list[int] = []
-    for host in topology.by_role("controller"):
-        pids += _stop_elected_pods(Control(host.name, state.socket(host.name)), topology, host)
-    polling.wait(lambda: not any(map(_process_exists, pids)), RELEASE_TIMEOUT, POLL)
+    _stop_on_controllers(state, topology, ELECTED + ELECTED_ADDONS)
 
 
 def _stop_on_controllers(state: State, topology: Topology, units: Sequence[str]) -> None:
@@ -81,23 +73,6 @@ def _stop_on_controllers(state: State, topology: Topology, units: Sequence[str])
     polling.wait(lambda: not any(runs() for runs in waiting), RELEASE_TIMEOUT, POLL)
 
 
-def _stop_elected_pods(control: Control, topology: Topology, host: Host) -> Iterator[int]:
-    """Send SIGTERM to the static pods that use leader election, and yield their pids.
-
-    The kubelet is stopped first, because it would restart them.
-    """
-    with contextlib.suppress(HostDown, Refused, OSError):
-        control.stop("kubelet")
-        for unit, pid in staticpods.processes(control.pid(), static_units(topology, host)):
-            if unit in ELECTED:
-                os.kill(pid, signal.SIGTERM)
-                yield pid
-
-
-def _process_exists(pid: int) -> bool:
-    return Path(f"/proc/{pid}").exists()
-
-
 def _still_runs(control: Control, unit: str) -> bool:
     try:
         return not control.units()[unit].is_stopped
@@ -106,37 +81,44 @@ def _still_runs(control: Control, unit: str) -> bool:
 
 
 def stop_pods(
-    state: State, topology: Topology, workers: Sequence[Host], limit: float | None, say: Callable[[str], None]
+    state: State,
+    topology: Topology,
+    nodes: Sequence[Host],
+    limit: float | None,
+    say: Callable[[str], None],
+    *,
+    keeps_volumes: bool = True,
 ) -> None:
-    """Stop the pods on these workers gracefully, allowing each pod at most `limit` seconds."""
-    running = [host for host in workers if Control(host.name, state.socket(host.name)).is_up()]
-    nfs_clients = nfs.clients(state, running)
-    if limit == 0 or not running:
-        nfs.flush(nfs_clients, say)
+    """Stop the pods on those of the nodes that are up gracefully, within `limit` seconds."""
+    running = [node for host in nodes if (node := LocalNode(topology, state, host)).control.is_up()]
+    if limit == 0 and not keeps_volumes:
+        nfs.flush(nfs.clients(running), say)
         return
-    stored = objects.current(topology, state)
-    for volume in Inventory.of(topology, state, stored).in_memory():
+    has_shutdown = bool(configs.shutdown_seconds(topology)) and limit != 0
+    by_kubelet = [node for node in running if has_shutdown and node.host.role == "worker"]
+    others = [node for node in running if node not in by_kubelet]
+    for node in others:  # they exit while the objects are read
+        with contextlib.suppress(HostDown, Refused):
+            node.control.call("stop", unit="kubelet")
+    stored: dict[str, Object] = {}
+    if running and limit != 0:
+        collections = stoporder.COLLECTIONS | (volumes.COLLECTIONS if keeps_volumes else {})
+        stored = objects.current(topology, state, collections)
+    for volume in Inventory.of(topology, state, stored).in_memory() if keeps_volumes else ():
         say(
             f"warning: {volume.title}: its data in {volume.path} is only in memory, and will be lost "
             "when its host stops"
         )
-    if seconds := configs.shutdown_seconds(topology):
-        # The kubelets stop the pods themselves, and can still report to the API how they terminated.
-        seconds = min(seconds, limit or seconds)
-        nfs.flush(nfs_clients, say)
-        say(f"waiting up to {seconds:g} s for the kubelets to stop their pods")
-        hosts.stop_hosts(state, [host.name for host in running], grace=seconds + hosts.STOP_GRACE)
-        return
-    stop_gracefully = partial(
-        grace.stop_pods,
-        start=partial(grace.start_on_local_host, topology, state),
-        stop_kubelet=lambda host: Control(host.name, state.socket(host.name)).stop("kubelet"),
-    )
-    if nfs_clients:  # their server may be one of the other pods
-        uids = {uid for client in nfs_clients.values() for uid in client.pods}
-        stop_gracefully(running, {key: pod for key, pod in stored.items() if o.uid(pod) in uids}, limit, say)
-        nfs.flush(nfs_clients, say)
-    stop_gracefully(running, stored, limit, say)
+    if by_kubelet:
+        _shut_down(state, by_kubelet, min(configs.shutdown_seconds(topology), limit or math.inf), say)
+    grace.stop_pods(others, lambda: stored, limit, say)
+
+
+def _shut_down(state: State, nodes: Sequence[LocalNode], seconds: float, say: Callable[[str], None]) -> None:
+    """Stop nodes whose kubelets stop the pods themselves, and report to the API how they terminated."""
+    nfs.flush(nfs.clients(nodes), say)
+    say(f"waiting up to {seconds:g} s for the kubelets to stop their pods")
+    hosts.stop_hosts(state, [node.name for node in nodes], grace=seconds + hosts.STOP_GRACE)
 
 
 def stop(
@@ -154,10 +136,9 @@ def stop(
     """
     names = known_hosts(state, topology)
     were_up = [name for name in names if Control(name, state.socket(name)).is_up()]
-    try:
-        stop_pods(state, topology, topology.by_role("worker"), limit, say)
-    except Exception as error:  # the hosts must stop after any error, even a broken import
-        say(f"warning: the pods could not be stopped gracefully: {type(error).__name__}: {error}")
+    if not topology.is_bare:  # `deploy.bare.grace` has stopped theirs
+        with grace.best_effort(say):
+            stop_pods(state, topology, topology.nodes, limit, say, keeps_volumes=not at_once)
     if not at_once:
         release_leases(state, topology)
         # Without etcd, an API server would spend its whole grace period on requests that cannot end.

@@ -1,150 +1,220 @@
-"""Stops the workers' pods gracefully before the hosts are stopped.
+"""Stops the pods of a cluster gracefully before its hosts are stopped, on every kind of host.
 
-The kubelet is stopped first, because it would restart the containers. `kubelet.stopcontainers` does the rest.
+The kubelets are stopped first, because they would restart the containers. Then `kubelet.stoppods` runs on
+each node. No pod gets a signal before all nodes have recorded their containers as interrupted, because a
+container may exit as soon as a pod on another node has gone. `stoporder` decides on the order.
 """
-
-from __future__ import annotations
 
 import contextlib
 import json
-import os
+import math
 import select
+import socket
 import subprocess
-import sys
 import time
-from collections.abc import Callable, Mapping, Sequence
-from functools import partial
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, field
+from typing import Any, Protocol
 
-from apimachinery import objects as o
 from apimachinery.objects import Object
-from deploy.access.control import Control, HostDown, Refused
-from deploy.inventory import keys, volumes
+from deploy.access.api import try_to
+from deploy.access.control import HostDown, Refused
+from deploy.bringup import nfs, stoporder
+from deploy.bringup.stoporder import RunningPod, Stage
+from deploy.inventory import objects
+from deploy.inventory.volumes import format_names
 from deploy.plan.state import State
-from deploy.plan.units import CONTAINERD_SOCKET
-from deploy.system import cgroups, namespaces
-from deploy.topology import Host, Topology
 
-PROGRAM = "kubelet.stopcontainers"
-# A container such as `sleep` ignores SIGTERM and uses its whole grace period. A pod therefore gets only this
-# many seconds if it has no volume to save data in, and has not asked for more than the default period.
-WITHOUT_A_VOLUME = 5.0
-USUAL_GRACE = 30.0  # the API's default
-SLACK = 20.0  # seconds for the program to start, and for the runtime to kill the remaining containers
-EXIT = 5.0  # seconds for the program to exit after its last report
+PROGRAM = "kubelet.stoppods"
+START = 60.0  # seconds for a kubelet to stop, and for the program to make its first report
+SLACK = 20.0  # seconds for the runtime to kill the containers that have used up their grace period
+EXIT = 5.0  # seconds for the program to exit after its input has ended
 QUIET = 1.0  # seconds to wait before printing a progress message
-Program = subprocess.Popen[bytes]
+Say = Callable[[str], None]
 
 
-def _outlives_down(volume: Object) -> bool:
-    """Return True if a pod's volume, other than a claim, still has its files after the next `up`."""
-    if (empty := volume.get("emptyDir")) is not None:
-        return not empty.get("medium")
-    return any(volume.get(kind) for kind in ("hostPath", "nfs", "iscsi", "csi"))
+class Node(nfs.Host, Protocol):
+    """A running host with a kubelet."""
+
+    def start_program(self) -> AbstractContextManager[socket.socket]:
+        """Stop the kubelet, and connect to a new PROGRAM. Raises HostDown, Refused or OSError."""
 
 
-def seconds_for(pod: Object, limit: float | None) -> float:
-    """Return the pod's grace period in seconds, capped by a limit. 0 means the pod stops with its host."""
-    has_claims = bool(volumes.claims_of(pod))
-    if o.is_finished(pod):
-        return 0
-    if pod["metadata"].get("namespace") == volumes.SYSTEM and not has_claims:
-        return 0  # other pods may need cluster DNS and the pod network until they exit
-    has_volume = has_claims or any(map(_outlives_down, o.spec(pod).get("volumes") or ()))
-    own = max(float(o.spec(pod).get("terminationGracePeriodSeconds", USUAL_GRACE)), 1.0)
-    if limit is None:
-        limit = own if has_volume or own > USUAL_GRACE else WITHOUT_A_VOLUME
-    return min(own, limit)
+@dataclass(frozen=True)
+class SystemdNode:
+    """A machine or a bare host. `command` returns the command line that runs a program there."""
+
+    name: str
+    command: Callable[[Sequence[str]], list[str]]
+    python: Sequence[str]
+    arguments: Sequence[str]
+
+    def module(self, name: str) -> list[str]:
+        return self.command([*self.python, name])
+
+    def mounts(self) -> bytes:
+        command = self.command(["cat", "/proc/1/mountinfo"])
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            return subprocess.run(
+                command, stdin=subprocess.DEVNULL, capture_output=True, timeout=START, check=False
+            ).stdout
+        return b""
+
+    def start_program(self) -> AbstractContextManager[socket.socket]:
+        script = '{ systemctl stop kubelet || ! systemctl is-active --quiet kubelet; } >&2 && exec "$@"'
+        return spawned(self.command(["sh", "-c", script, "sh", *self.python, PROGRAM, *self.arguments]))
+
+
+@contextlib.contextmanager
+def spawned(command: Sequence[str], prepare: Callable[[], None] | None = None) -> Iterator[socket.socket]:
+    """Start a program whose input and output are the returned socket. Raises OSError.
+
+    It gets time to exit. If it were killed together with its nsenter, it would become a zombie child of the
+    machine's pid 1. If that process does not reap orphans, as in many containers, its host could never exit.
+    """
+    ours, theirs = socket.socketpair()
+    with ours:
+        with theirs:
+            program = subprocess.Popen(
+                command, stdin=theirs, stdout=theirs, stderr=subprocess.DEVNULL, preexec_fn=prepare
+            )
+        try:
+            yield ours
+            ours.close()
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                program.wait(EXIT)
+        finally:
+            program.kill()
+            program.wait()
+
+
+@dataclass
+class _Programs:
+    """The connections to the programs that are still running, by the name of their node."""
+
+    sockets: dict[str, socket.socket] = field(default_factory=dict)
+    _partial: dict[str, bytes] = field(default_factory=dict)
+
+    def send(self, node: str, request: Object) -> None:
+        with contextlib.suppress(KeyError, OSError):  # `receive` finds that the program has exited
+            self.sockets[node].settimeout(SLACK)
+            self.sockets[node].sendall(json.dumps(request).encode() + b"\n")
+
+    def receive(self) -> Iterator[tuple[str, dict[str, Any]]]:
+        """Wait for a moment, and yield the reports that have arrived, each with its node."""
+        readable = select.select(list(self.sockets.values()), [], [], QUIET / 4)[0]
+        for node in [node for node, each in self.sockets.items() if each in readable]:
+            more = b""
+            with contextlib.suppress(OSError):
+                more = self.sockets[node].recv(1 << 16)
+            if not more:
+                del self.sockets[node]
+            *lines, self._partial[node] = (self._partial.get(node, b"") + more).split(b"\n")
+            # The login script of a machine may print other lines.
+            yield from ((node, json.loads(line)) for line in lines if line.startswith(b'{"'))
+
+
+@contextlib.contextmanager
+def best_effort(say: Say) -> Iterator[None]:
+    """Turn an error into a warning, because the hosts must stop after any error, even a broken import."""
+    try:
+        yield
+    except Exception as error:
+        say(f"warning: the pods could not be stopped gracefully: {type(error).__name__}: {error}")
+
+
+def objects_from_api(state: State) -> Mapping[str, Object]:
+    """Return the objects that decide on the order of the pods, or none if the API is down."""
+    return try_to(lambda api: objects.from_api(api, stoporder.COLLECTIONS), state.kubeconfig) or {}
 
 
 def stop_pods(
-    workers: Sequence[Host],
-    stored: Mapping[str, Object],
-    limit: float | None,
-    say: Callable[[str], None],
-    *,
-    start: Callable[[Host], Program | None],
-    stop_kubelet: Callable[[Host], None] = lambda host: None,
+    nodes: Sequence[Node], read_objects: Callable[[], Mapping[str, Object]], limit: float | None, say: Say
 ) -> None:
-    """Gracefully stop the pods in `stored` that run on these workers. Unresponsive workers are skipped.
+    """Stop the pods on these nodes. `limit` is for all stages together; with 0, pods end with their hosts.
 
-    `start` starts PROGRAM on a host. If it does not also stop the kubelet, `stop_kubelet` must do so.
+    `read_objects` is like `objects_from_api`, and is called only if the objects are needed.
     """
-    pods = [each for key, each in stored.items() if key.startswith(volumes.STORED_PODS)]
-    started: list[tuple[Host, Program, list[Object]]] = []
     with contextlib.ExitStack() as stack:
-        for host in workers:
-            own = [pod for pod in pods if o.spec(pod).get("nodeName") == host.name]
-            requests = [{"pod": pod, "grace": grace} for pod in own if (grace := seconds_for(pod, limit))]
-            if requests and (program := start(host)):
-                stack.enter_context(program)
-                stack.callback(program.kill)
-                started.append((host, program, requests))
-        for host, program, requests in started:
-            assert program.stdin is not None
-            with contextlib.suppress(HostDown, Refused, OSError), program.stdin:
-                stop_kubelet(host)
-                program.stdin.write(json.dumps(requests).encode())
-        waiting = {o.key(each["pod"]): each["grace"] for _, _, requests in started for each in requests}
-        _wait([program for _, program, _ in started], waiting, say)
+        stored = read_objects() if nodes and limit != 0 else {}
+        programs = _Programs()
+        for node in nodes:
+            try:
+                programs.sockets[node.name] = stack.enter_context(node.start_program())
+            except (HostDown, Refused, OSError) as error:
+                say(f"warning: the pods on {node.name} could not be stopped gracefully: {error}")
+        pods = _running_pods(programs, say)
+        clients = nfs.clients(nodes)
+        writers = {uid for client in clients for uid in client.pods}
+        end = time.monotonic() + (math.inf if limit is None else limit)
+        for stage, together in stoporder.in_stages(pods, stored, writers).items():
+            if limit != 0:
+                seconds = max(end - time.monotonic(), 0)
+                _request(programs, together, stored, seconds, must_exit=stage is Stage.NFS_CLIENT)
+                _wait(programs, together, seconds, say)
+            if stage is Stage.NFS_CLIENT:
+                nfs.flush(clients, say)
 
 
-def start_on_local_host(topology: Topology, state: State, host: Host) -> Program | None:
-    """Ask the host's kubelet to stop, and start PROGRAM there. The caller must be single-threaded."""
-    control = Control(host.name, state.socket(host.name))
-    lines = keys.command_lines(topology, state, host, "kubelet")
-    endpoints = (each for line in lines for each in keys.flag_values(line, "container-runtime-endpoint"))
-    command = [sys.executable, "-m", PROGRAM, next(endpoints, CONTAINERD_SOCKET)]
-    # The embedded runtime cannot run hooks from outside the host's cgroup.
-    join = partial(cgroups.join, cgroups.find(), state.host_cgroup(host.name))
-    with (
-        contextlib.suppress(HostDown, Refused, OSError, subprocess.SubprocessError),
-        state.log(host.name, "kubelet").open("ab") as log,
-    ):
-        control.call("stop", unit="kubelet")
-        return subprocess.Popen(
-            namespaces.inside(control.pid(), command),
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=log,
-            preexec_fn=join if namespaces.has_own_cgroups(control.pid()) else None,
-        )
-    return None
+def _running_pods(programs: _Programs, say: Say) -> list[RunningPod]:
+    """Wait for the first report of each program."""
+    problems = dict.fromkeys(programs.sockets, "the node did not respond")
+    silent, pods = set(programs.sockets), []
+    deadline = time.monotonic() + START
+    while silent & programs.sockets.keys() and time.monotonic() < deadline:
+        for node, report in programs.receive():
+            silent.discard(node)
+            problems[node] = report.get("error", "")
+            pods += [RunningPod(node, **each) for each in report.get("pods", ())]
+    for node, problem in problems.items():
+        if problem:
+            programs.sockets.pop(node, None)
+            say(f"warning: the pods on {node} could not be stopped gracefully: {problem}")
+    return pods
 
 
-def _wait(programs: Sequence[Program], waiting: dict[str, float], say: Callable[[str], None]) -> None:
-    """Wait until the container-stopping programs have reported on all pods and have exited.
+def _request(
+    programs: _Programs,
+    pods: Sequence[RunningPod],
+    stored: Mapping[str, Object],
+    seconds: float,
+    *,
+    must_exit: bool,
+) -> None:
+    for node in {pod.node for pod in pods}:
+        requests = [
+            {
+                "uid": pod.uid,
+                "grace": min(pod.grace, seconds),
+                "object": pod.object_in(stored),
+                "must_exit": must_exit,
+            }
+            for pod in pods
+            if pod.node == node
+        ]
+        programs.send(node, {"pods": requests})
 
-    `waiting` maps each pod to its grace period. A program that is killed together with its nsenter becomes a
-    zombie child of the machine's pid 1. If that process does not reap orphans, as in many containers, the
-    program's host can never exit.
-    """
-    began = time.monotonic()
-    deadline = began + max(waiting.values(), default=0) + SLACK
-    outputs = {program.stdout.fileno(): b"" for program in programs if program.stdout}
-    has_spoken = False
-    while outputs and time.monotonic() < deadline:
-        for descriptor in select.select(list(outputs), [], [], QUIET / 4)[0]:
-            if not (more := os.read(descriptor, 1 << 16)):
-                del outputs[descriptor]
-                continue
-            *lines, outputs[descriptor] = (outputs[descriptor] + more).split(b"\n")
-            for line in lines:
-                _report(line.decode(), waiting, say)
-        if not waiting:
-            deadline = min(deadline, time.monotonic() + EXIT)
-        elif not has_spoken and time.monotonic() > began + QUIET:
-            has_spoken = True
-            say(
-                f"waiting up to {max(waiting.values()):g} s for pods to stop: {volumes.format_names(waiting)}"
-            )
+
+def _wait(programs: _Programs, pods: Sequence[RunningPod], seconds: float, say: Say) -> None:
+    """Wait for the reports on these pods, and say what takes long or has gone wrong."""
+    waiting = {(pod.node, pod.uid): pod for pod in pods}
+
+    def longest() -> float:
+        return min(max((pod.grace for pod in waiting.values()), default=0), seconds)
+
+    def names() -> str:
+        return format_names([pod.key for pod in waiting.values()])
+
+    speak_at, deadline = time.monotonic() + QUIET, time.monotonic() + longest() + SLACK
+    while any(node in programs.sockets for node, _ in waiting) and time.monotonic() < deadline:
+        for node, report in programs.receive():
+            if (pod := waiting.pop((node, report.get("uid", "")), None)) and report["problem"]:
+                say(f"warning: {pod.key} {report['problem']}")
+        if waiting and time.monotonic() > speak_at:
+            speak_at = math.inf
+            say(f"waiting up to {longest():.0f} s for pods to stop: {names()}")
     if waiting:
-        say(f"warning: {volumes.format_names(waiting)} could not be stopped gracefully")
-
-
-def _report(line: str, waiting: dict[str, float], say: Callable[[str], None]) -> None:
-    result, _, pod = line.partition(" ")
-    if result == "failed" or pod not in waiting:
-        return
-    seconds = waiting.pop(pod)
-    if result == "killed":
-        say(f"{pod} did not stop in {seconds:g} s, and was killed")
+        say(f"warning: {names()} could not be stopped gracefully")
+    for node, _ in waiting:  # a program that hangs would delay each later stage too
+        programs.sockets.pop(node, None)

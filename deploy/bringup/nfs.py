@@ -5,58 +5,65 @@ from __future__ import annotations
 import contextlib
 import re
 import subprocess
-import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from pathlib import Path
+from typing import Protocol
 
-from deploy.access.control import Control, HostDown
+from deploy.access.control import HostDown
 from deploy.hosts import nfsflush
-from deploy.plan.state import State
-from deploy.system import namespaces
-from deploy.topology import Host
 
 POD_FOLDER = re.compile("/pods/([^/]+)/volumes/")
 
 
+class Host(Protocol):
+    """A running host of any kind. Its methods raise HostDown or OSError."""
+
+    @property
+    def name(self) -> str: ...
+
+    def mounts(self) -> bytes:
+        """Return the host's mount table, in the format of proc_pid_mountinfo(5)."""
+
+    def module(self, name: str) -> list[str]:
+        """Return the command line that runs one of our modules on the host."""
+
+
 @dataclass(frozen=True)
 class Client:
-    """A host that can write to NFS: its init process, and the uids of the pods with such mounts."""
+    """A host that can write to NFS, and the uids of the pods with such mounts."""
 
-    pid: int
+    host: Host
     pods: frozenset[str]
 
 
-def clients(state: State, hosts: Iterable[Host]) -> dict[str, Client]:
-    """Return those of the hosts that are running and have a writable NFS mount, by name."""
-    found = {}
+def clients(hosts: Iterable[Host]) -> list[Client]:
+    """Return those of the hosts that have a writable NFS mount."""
+    found = []
     for host in hosts:
         with contextlib.suppress(HostDown, OSError):
-            pid = Control(host.name, state.socket(host.name)).pid()
-            if mounted := nfsflush.exports(Path(f"/proc/{pid}/mountinfo").read_bytes()):
+            if mounted := nfsflush.exports(host.mounts()):
                 places = " ".join(str(place) for export in mounted for place in export.places)
-                found[host.name] = Client(pid, frozenset(POD_FOLDER.findall(places)))
+                found.append(Client(host, frozenset(POD_FOLDER.findall(places))))
     return found
 
 
-def flush(hosts: Mapping[str, Client], say: Callable[[str], None]) -> None:
+def flush(found: Sequence[Client], say: Callable[[str], None]) -> None:
     """Wait until the servers have accepted the hosts' data, and report each export for which that fails."""
-    if not hosts:
+    if not found:
         return
-    say(f"writing the NFS data of {', '.join(hosts)}")
-    command = [sys.executable, "-m", nfsflush.__name__]
+    say(f"writing the NFS data of {', '.join(client.host.name for client in found)}")
     with contextlib.ExitStack() as stack:
         programs = {
-            name: stack.enter_context(
+            client.host.name: stack.enter_context(
                 subprocess.Popen(
-                    namespaces.inside(client.pid, command),
+                    client.host.module(nfsflush.__name__),
                     stdin=subprocess.DEVNULL,
                     stdout=subprocess.PIPE,
                     stderr=subprocess.STDOUT,
                     text=True,
                 )
             )
-            for name, client in hosts.items()
+            for client in found
         }
         for name, program in programs.items():
             for line in program.communicate()[0].splitlines():  # the program has its own deadlines

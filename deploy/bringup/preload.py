@@ -30,6 +30,7 @@ LATER = {
         "kubelet.simulated.nodes",
         "kubelet.embedded.registry",
         "kubelet.server.app",
+        "kubelet.stoppods",  # for `down`, which has the supervisor fork it
         "httpcore",
         "anyio._backends._asyncio",
     ),

@@ -13,13 +13,14 @@ import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, NoReturn
 
-from componentbase import linux, metrics
+from componentbase import forks, linux, metrics
 from deploy import ROOT, systemd
+from deploy.access.control import FORKED
 from deploy.plan.units import Unit
 from deploy.system import proctitle, sources
 from deploy.systemd import unitfile
@@ -155,3 +156,29 @@ def inspection(argument: str, client: socket.socket) -> None:
     argv = [sys.executable, "-I", "-S", str(Path(__file__).with_name("inspection.py")), argument]
     outputs = [(os.POSIX_SPAWN_DUP2, client.fileno(), descriptor) for descriptor in (1, 2)]
     os.posix_spawn(sys.executable, argv, os.environ, file_actions=outputs)
+
+
+def can_call(module: str) -> bool:
+    """Return True if `fork` may run this module, and `up` has imported it."""
+    return module == "kubelet.stoppods" and module in sys.modules
+
+
+def fork(module: str, arguments: Sequence[str], client: socket.socket, handled: Iterable[int]) -> None:
+    """Call the `main` of an imported module in a child, with the client as its input and output.
+
+    This saves the imports of a new interpreter, which would take a third of the time of `down`. `handled` are
+    the supervisor's signals. Raises OSError.
+    """
+
+    def run_main() -> int:
+        signal.set_wakeup_fd(-1)
+        for number in handled:
+            signal.signal(number, signal.SIG_DFL)
+        client.setblocking(True)
+        client.sendall(FORKED)
+        for descriptor in (0, 1):
+            os.dup2(client.fileno(), descriptor)
+        return int(sys.modules[module].main(arguments))
+
+    if os.fork() == 0:
+        forks.run_and_exit(run_main)

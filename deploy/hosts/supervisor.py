@@ -498,11 +498,14 @@ class Supervisor:
                         if request.get("command") == "inspect":
                             launch.inspection(str(request.get("argument")), connection)
                             return
+                        if request.get("command") == "fork" and launch.can_call(request["module"]):
+                            launch.fork(request["module"], request["arguments"], connection, HANDLED)
+                            return
                         if request.get("command") == "reserve":
                             response = self._reserve(request, connection)
                         else:
                             response = self.command(request)
-                    except (ValueError, TypeError, AttributeError) as error:
+                    except (ValueError, TypeError, AttributeError, KeyError) as error:
                         response = {"error": f"bad request: {error}"}
                     stream.write(json.dumps(response).encode() + b"\n")
             except OSError:

@@ -1,38 +1,36 @@
-"""Stops the pods on machines gracefully before `down`, following the rules in `deploy.bringup.grace`."""
-
-from __future__ import annotations
+"""Stops the pods on machines gracefully before `down` and `clean`, with `deploy.bringup.grace`."""
 
 import contextlib
-import shlex
-import subprocess
 from collections.abc import Callable, Sequence
+from functools import partial
 
-from deploy.access.api import try_to
 from deploy.bringup import grace
-from deploy.inventory import objects
+from deploy.bringup.localnode import program_arguments
 from deploy.machines import facts, plan, up
-from deploy.machines.ssh import MachineError, command_line
+from deploy.machines.remote import Machine
+from deploy.machines.ssh import MachineError, each
 from deploy.plan.state import State
-from deploy.plan.units import CONTAINERD_SOCKET
-from deploy.topology import Host
+from deploy.topology import Host, Topology
 
-PROGRAM = shlex.join([f"{plan.PYTHON}/python", "-m", grace.PROGRAM, CONTAINERD_SOCKET])
+PYTHON = (f"{plan.PYTHON}/python", "-m")
 
 
-def stop_pods(state: State, workers: Sequence[Host], limit: float | None, say: Callable[[str], None]) -> None:
-    """Gracefully stop the pods on these workers.
+def stop_pods(
+    state: State, topology: Topology, hosts: Sequence[Host], limit: float | None, say: Callable[[str], None]
+) -> None:
+    """Gracefully stop the pods on those of the hosts on which this cluster's containerd runs."""
 
-    Does nothing if the API is down, in which case `down` kills the pods.
-    """
-
-    def start(host: Host) -> grace.Program | None:
+    def is_ours(host: Host) -> bool:
         with contextlib.suppress(MachineError):  # the error is reported when the host's units are stopped
-            if not facts.is_of_another_cluster(up.facts_of(host), up.authority(state)):
-                command = command_line(host, f"systemctl stop kubelet && exec {PROGRAM}")
-                return subprocess.Popen(
-                    command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
-                )
-        return None
+            found = up.facts_of(host)  # `active` has only units that we have installed
+            is_foreign = facts.is_of_another_cluster(found, up.authority(state))
+            return not is_foreign and "containerd" in found.get("active", ())
+        return False
 
-    if stored := try_to(objects.from_api, state.kubeconfig):
-        grace.stop_pods(workers, stored, limit, say, start=start)
+    nodes = [
+        grace.SystemdNode(host.name, Machine(host).command, PYTHON, program_arguments(topology, state, host))
+        for host, is_own in zip(hosts, each(hosts, is_ours), strict=True)
+        if is_own
+    ]
+    with grace.best_effort(say):
+        grace.stop_pods(nodes, partial(grace.objects_from_api, state), limit, say)

@@ -8,6 +8,7 @@ import shlex
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -15,7 +16,7 @@ from apimachinery.columns import table
 from deploy import advice
 from deploy.access import kubeconfig
 from deploy.access.goals import Reporter
-from deploy.bare import addons, cluster, installed, layout, loaded, up
+from deploy.bare import addons, cluster, grace, installed, layout, loaded, up
 from deploy.bare.access import BareHost
 from deploy.bringup import down, privileges
 from deploy.bringup.selection import Selection
@@ -28,6 +29,7 @@ from hardway.barecheck import chapters, collect
 from hardway.cli import hosts
 from hardway.cli.context import Context
 from hardway.cli.down import check_removable, remove_state
+from hardway.cli.down import options as stop_options
 from hardway.drills.records import Records
 
 NAMES = [host.name for host in layout.HOSTS]
@@ -143,6 +145,7 @@ def _reset(state: State, arguments: argparse.Namespace) -> int:
     wanted = _wanted_cluster(state, arguments)
 
     def erase() -> None:
+        grace.stop_pods(state, None, partial(print, flush=True))
         cluster.erase_nodes(state, wanted)
         if (drills := Records(state)).current():
             drills.end()
@@ -188,8 +191,9 @@ def _check(state: State, arguments: argparse.Namespace) -> int:
     return 1 if progress.problem else 0
 
 
-def _down(state: State, _: argparse.Namespace) -> int:
-    stopped = down.stop(state, installed.topology_of(state), limit=0)
+def _down(state: State, arguments: argparse.Namespace) -> int:
+    grace.stop_pods(state, arguments.grace_period, partial(print, flush=True))
+    stopped = down.stop(state, installed.topology_of(state))
     for name in stopped.leftovers:
         print(f"could not remove cgroup {name}", file=sys.stderr)
     print("stopped the bare hosts" if stopped.hosts else "the bare hosts were already down")
@@ -223,8 +227,8 @@ ACTIONS: Mapping[str, Action] = {
         use=_check,
     ),
     "reset": Action("erase the three nodes, and rebuild the --kubeadm cluster", _reset, _cluster_options),
-    "down": Action("stop the hosts and keep their files", _down),
-    "clean": Action("stop the hosts and remove their files", _clean),
+    "down": Action("stop the hosts and keep their files", _down, stop_options),
+    "clean": Action("stop the hosts and remove their files", _clean, stop_options),
 }
 
 

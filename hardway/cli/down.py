@@ -9,7 +9,7 @@ from functools import partial
 
 from deploy import topology
 from deploy.access import kubeconfig
-from deploy.bringup import down, grace, nfs
+from deploy.bringup import down
 from deploy.machines import facts, roster, up
 from deploy.machines import grace as machine_grace
 from deploy.machines.ssh import each
@@ -31,19 +31,22 @@ def options(parser: argparse.ArgumentParser) -> None:
         "--grace-period",
         type=_seconds,
         metavar="SECONDS",
-        help="maximum grace period for each pod, in seconds (default: the pod's own, but "
-        f"{grace.WITHOUT_A_VOLUME:g} if it has no volume and asks for at most {grace.USUAL_GRACE:g})",
+        help="limit the total wait for pods; 0 kills them at once (default: each pod's own grace period)",
     )
 
 
 def stop(context: Context) -> int:
-    return _stop(context, context.arguments.grace_period)
+    return _stop(context)
 
 
-def _stop(context: Context, limit: float | None, *, at_once: bool = False) -> int:
+def _stop(context: Context, *, at_once: bool = False) -> int:
     chaos.before_down(context.topology, context.state, context.arguments)
     stopped = down.stop(
-        context.state, context.topology, limit=limit, say=partial(print, flush=True), at_once=at_once
+        context.state,
+        context.topology,
+        limit=context.arguments.grace_period,
+        say=partial(print, flush=True),
+        at_once=at_once,
     )
     for name in stopped.leftovers:
         print(f"could not remove cgroup {name}", file=sys.stderr)
@@ -62,10 +65,7 @@ def check_removable(context: Context) -> None:
 
 
 def clean(context: Context) -> int:
-    # Pods need their grace period only if they can write to a folder that outlives the cluster.
-    has_writable_share = any(share.writable for share in context.topology.shares)
-    has_lasting_data = has_writable_share or nfs.clients(context.state, context.topology.nodes)
-    code = _stop(context, None if has_lasting_data else 0, at_once=True)
+    code = _stop(context, at_once=True)
     remove_state(context)
     return code
 
@@ -94,9 +94,10 @@ def down_on_machines(context: Context, word: str = "stop") -> int:
     for host in given_up:
         print(f"{host.name}: skipped, because it is unreachable and no longer in the topology")
     chaos.before_down(context.topology, context.state, context.arguments)
-    if word == "stop":
-        workers = [host for host in context.topology.by_role("worker") if host not in given_up]
-        machine_grace.stop_pods(context.state, workers, context.arguments.grace_period, print)
+    nodes = [host for host in context.topology.nodes if host not in given_up]
+    machine_grace.stop_pods(
+        context.state, context.topology, nodes, context.arguments.grace_period, partial(print, flush=True)
+    )
     for role in ("worker", "balancer", "controller"):
         hosts = [host for host in context.topology.by_role(role) if host not in given_up]
         stopped = each(hosts, lambda host: up.take_down(host, context.state, word))

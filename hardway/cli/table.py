@@ -96,7 +96,7 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
         Command("down", "stop the cluster and keep its state",
                 down.options, down.stop, down.down_on_machines, any_version=True),
         Command("clean", "stop the cluster and remove its state",
-                None, down.clean, down.clean_on_machines, deletes=True, any_version=True,
+                down.options, down.clean, down.clean_on_machines, deletes=True, any_version=True,
                 check=down.check_removable),
     ),
     "Manage clusters": (

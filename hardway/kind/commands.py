@@ -140,7 +140,7 @@ def create_cluster(arguments: argparse.Namespace) -> None:
         _add_context(arguments, name, file)
     except ValueError, OSError, KeyboardInterrupt:
         if not arguments.retain:
-            _hardway(arguments, name, "clean", shows=False)
+            _hardway(arguments, name, "clean", "--grace-period=0", shows=False)
             _say(arguments, "The cluster was deleted. To keep it for inspection, add --retain.")
         raise
     _say(arguments, f"The cluster is ready. Use it:\n\n    kubectl cluster-info --context {PREFIX}{name}")
@@ -165,7 +165,7 @@ def _add_context(arguments: argparse.Namespace, name: str, file: Path) -> None:
 def _delete(arguments: argparse.Namespace, name: str) -> None:
     _say(arguments, f"Deleting cluster {json.dumps(name)} ...")
     if name in _names():
-        _hardway(arguments, name, "clean")
+        _hardway(arguments, name, "clean", "--grace-period=0")
     kubeconfig.remove(arguments.kubeconfig, PREFIX + name)
 
 

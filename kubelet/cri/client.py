@@ -24,10 +24,12 @@ from kubelet.cri.interface import (
     ExecResult,
     Features,
     Filesystems,
+    FirstProcess,
     Handler,
     NotFound,
     Unimplemented,
     instrumented,
+    stop_signal,
 )
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.pb import api_pb2_grpc as stubs
@@ -35,6 +37,7 @@ from kubelet.cri.pb import snapshots_pb2_grpc as snapshot_stubs
 from ociimage import ownimages
 
 EVENTS = "/containerd.services.events.v1.Events/Subscribe"
+RUNC = "io.containerd.runc.v2"
 MOUNTS_IMAGES = (2, 1)  # the first version of containerd that mounts images into containers
 MOUNTS_SUB_PATHS = (2, 2)  # the first one that does not ignore the `subPath` of such a mount
 
@@ -181,6 +184,17 @@ class CriRuntime:
         """The status with all that the runtime adds for debugging, such as the process id."""
         request = pb.ContainerStatusRequest(container_id=container_id, verbose=True)
         return await self._call("ContainerStatus", request)
+
+    async def first_process(self, container_id: str) -> FirstProcess | None:
+        """None unless containerd runs the container with runc. Other runtimes may have their own kernel."""
+        response = await self.container_in_full(container_id)
+        about = json.loads(response.info.get("info", "{}"))
+        is_running = response.status.state == pb.CONTAINER_RUNNING and about.get("pid")
+        if not is_running or about.get("runtimeType") != RUNC:
+            return None
+        image = json.loads((await self.image_in_full(response.status.image_ref)).info.get("info", "{}"))
+        settings = image.get("imageSpec", {}).get("config")  # the image may have been removed
+        return FirstProcess(about["pid"], None if settings is None else stop_signal(settings))
 
     async def run_sandbox(self, config: pb.PodSandboxConfig, handler: str = "") -> str:
         request = pb.RunPodSandboxRequest(config=config, runtime_handler=handler)

@@ -9,13 +9,16 @@ from __future__ import annotations
 
 import functools
 import inspect
+import signal
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Protocol, runtime_checkable
+from typing import Any, NamedTuple, Protocol, runtime_checkable
 
 from componentbase import tracing
 from kubelet.base import metrics
 from kubelet.cri.pb import api_pb2 as pb
+
+SIGRTMIN, SIGRTMAX = 34, 64
 
 
 class RuntimeFailure(Exception):
@@ -82,6 +85,25 @@ class ExecResult:
     stdout: bytes
     stderr: bytes
     exit_code: int
+
+
+class FirstProcess(NamedTuple):
+    """The first process of a running container, and its stop signal, which is None if it is unknown."""
+
+    pid: int
+    stop_signal: int | None
+
+
+def stop_signal(settings: Mapping[str, Any]) -> int:
+    """The signal that stops the containers of an image with these settings (image-spec, StopSignal)."""
+    name = str(settings.get("StopSignal") or "TERM").upper().removeprefix("SIG")
+    numbers = {known.removeprefix("SIG"): int(number) for known, number in signal.Signals.__members__.items()}
+    numbers |= {str(number): number for number in range(1, SIGRTMAX + 1)}
+    numbers |= {"RTMIN": SIGRTMIN, "RTMAX": SIGRTMAX}
+    for offset in range(SIGRTMAX - SIGRTMIN + 1):  # images with systemd ask for RTMIN+3
+        numbers[f"RTMIN+{offset}"] = SIGRTMIN + offset
+        numbers[f"RTMAX-{offset}"] = SIGRTMAX - offset
+    return numbers.get(name, int(signal.SIGTERM))
 
 
 @dataclass(frozen=True, slots=True)

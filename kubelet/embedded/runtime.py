@@ -24,12 +24,14 @@ from kubelet.cri.interface import (
     ExecResult,
     Features,
     Filesystems,
+    FirstProcess,
     Handler,
     NotFound,
     RuntimeFailure,
     TimedOut,
     has_labels,
     instrumented,
+    stop_signal,
 )
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.embedded import bundle, holder, isolation, runc, spec, views
@@ -323,7 +325,7 @@ class EmbeddedRuntime:
             "log": f"{sandbox_config.log_directory}/{config.log_path}" if config.log_path else "",
             "image": image.id,
             # The image may be removed while the container runs. So the record has all that it needs of it.
-            "stop_signal": spec.stop_signal(image.settings),
+            "stop_signal": stop_signal(image.settings),
             "trees": {name: str(self.images.directory(each)) for name, each in images.items()},
         }
         container = self.records.add_container(os.urandom(32).hex(), config, about)
@@ -383,6 +385,11 @@ class EmbeddedRuntime:
             raise RuntimeFailure(f"container {container_id}: its process survives SIGKILL")
         if container.state == pb.CONTAINER_UNKNOWN:
             await self._kill_orphan(container)
+
+    async def first_process(self, container_id: str) -> FirstProcess | None:
+        container = self._container(container_id)
+        is_running = container.state == pb.CONTAINER_RUNNING
+        return FirstProcess(container.pid, container.about["stop_signal"]) if is_running else None
 
     async def _signal(self, container: Container, number: int, wait: float) -> None:
         """Send a signal through the shim, and wait at most `wait` seconds for the container's exit.

@@ -5,7 +5,6 @@ Begin with `for_container`. containerd does this step in its CRI plugin, and the
 
 from __future__ import annotations
 
-import signal
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -42,7 +41,6 @@ DEFAULT_CAPABILITIES = frozenset(
         "AUDIT_WRITE",
     }
 )
-SIGRTMIN, SIGRTMAX = 34, 64
 LAST_PING_GROUP = 2147483647
 HOLDER_USER = 65535  # as in the pause image
 HOLDER_OOM_SCORE = -998
@@ -357,14 +355,3 @@ def resolver(config: pb.DNSConfig, of_host: str) -> str:
     lines += [f"nameserver {server}" for server in config.servers]
     lines += [f"options {' '.join(config.options)}"] if config.options else []
     return "\n".join(lines) + "\n"
-
-
-def stop_signal(settings: Mapping[str, Any]) -> int:
-    """The signal that stops the container (image-spec, StopSignal)."""
-    name = str(settings.get("StopSignal") or "TERM").upper().removeprefix("SIG")
-    numbers = {known.removeprefix("SIG"): int(number) for known, number in signal.Signals.__members__.items()}
-    numbers |= {str(number): number for number in range(1, SIGRTMAX + 1)}
-    for offset in range(SIGRTMAX - SIGRTMIN + 1):  # images with systemd ask for RTMIN+3
-        numbers[f"RTMIN+{offset}"] = SIGRTMIN + offset
-        numbers[f"RTMAX-{offset}"] = SIGRTMAX - offset
-    return numbers.get(name, int(signal.SIGTERM))

@@ -116,7 +116,11 @@ class Stopper:
                 for stopped in after:
                     await stopped.wait()
         seconds_left = round(deadline - self._clock.monotonic())  # the runtime counts whole seconds
-        await self._runtime.stop_container(container.id, max(MINIMUM_GRACE, seconds_left))
+        await self.send_signals(container, max(MINIMUM_GRACE, seconds_left))
+
+    async def send_signals(self, container: ContainerView, seconds: float) -> None:
+        """Have the runtime send the stop signal, and SIGKILL after this many seconds."""
+        await self._runtime.stop_container(container.id, seconds)
 
     async def _run_pre_stop_hook(
         self, pod: Pod, container: ContainerView, pod_ip: str, hook: Mapping[str, Any], seconds: float

@@ -58,7 +58,7 @@ case $command in
     *"member add"*) : > added;;
     *boot_id*) cat boot;;
     *"systemctl reboot"*) echo second > boot; trap - EXIT; exit 255;;
-    *"stop kubelet"*) cat > stopped; echo stopped default/web-0;;
+    *"stop kubelet"*) echo '{{"pods": []}}'; cat > stopped;;
     *) eval "$(echo "${{command#sudo -n }}" | sed "s,{ADDONS},$PWD/addons,g")";;
 esac
 """
@@ -214,14 +214,16 @@ def cluster(machines: Machines, server: Server) -> LiveCluster:
     return LiveCluster(server, machines.state)
 
 
-@pytest.mark.parametrize("ca", ["", "another"])
-def test_pods_get_their_grace_period_only_on_our_machines(
-    machines: Machines, cluster: LiveCluster, ca: str
+@pytest.mark.parametrize(
+    ("ca", "active", "stopped"),
+    [("", ["containerd"], ["worker-0"]), ("another", ["containerd"], []), ("", [], [])],
+)
+def test_pods_are_stopped_only_on_machines_with_our_runtime(
+    machines: Machines, cluster: LiveCluster, ca: str, active: list[str], stopped: list[str]
 ) -> None:
-    machines.set_facts("worker-0", ca=ca)
-    cluster.add("ReplicaSet", "web", "worker-0")
-    grace.stop_pods(machines.state, FAR.nodes, None, cluster.said.append)
-    assert machines.having("stopped") == ["worker-0"] * (not ca)
+    machines.set_facts("worker-0", ca=ca, active=active)
+    grace.stop_pods(machines.state, FAR, FAR.nodes, None, cluster.said.append)
+    assert (machines.having("stopped"), cluster.said) == (stopped, [])
 
 
 @pytest.mark.parametrize(

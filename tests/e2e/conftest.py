@@ -77,12 +77,12 @@ def _start(made: Cluster) -> None:
     except subprocess.TimeoutExpired as error:
         lines = [*(error.output or b"").decode(errors="replace").splitlines(), "It ran out of time here."]
     except BaseException:
-        made.hardway("clean", timeout=120)
+        made.hardway("clean", "--grace-period=0", timeout=120)
         raise
     _keep_logs(made)
     lines = ["`hardway up` failed. Its output ends with:", *lines[-SHOWN_LINES:]]
     try:
-        made.hardway("clean", timeout=120)
+        made.hardway("clean", "--grace-period=0", timeout=120)
     except (CommandFailed, subprocess.TimeoutExpired) as error:
         lines.append(f"`hardway clean` failed too: {str(error).splitlines()[-1]}")
     pytest.fail("\n".join(lines), pytrace=False)
@@ -100,7 +100,7 @@ def _running(made: Cluster, session: pytest.Session) -> Iterator[Cluster]:
     finally:
         if not has_passed:
             _keep_logs(made)
-        made.hardway("clean", timeout=120)
+        made.hardway("clean", "--grace-period=0", timeout=120)
 
 
 class Clusters:

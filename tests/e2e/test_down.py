@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 import tempfile
@@ -18,6 +19,7 @@ from deploy.plan.state import State
 from tests.deploy.archives import oci
 from tests.e2e import machine
 from tests.e2e.cluster import Cluster, run, small_topology
+from tests.e2e.smallcluster import small_cluster
 from tests.support import skopeo
 
 NAME = f"down{os.getpid()}"
@@ -113,3 +115,73 @@ def test_clean_lets_a_pod_finish_its_writes_to_a_shared_folder(tmp_path: Path) -
     finally:
         cluster.hardway("clean")
     assert (shared / "file").read_text() == "saved\n"
+
+
+SERVES = """
+mkdir -p /www/cgi-bin; cd /www
+printf '#!/bin/sh\\necho hooked > /proc/1/fd/1; echo' > cgi-bin/stop; chmod +x cgi-bin/stop
+exec httpd -f -p 8080
+"""
+WORKLOADS = f"""
+apiVersion: batch/v1
+kind: Job
+metadata: {{name: work}}
+spec:
+  backoffLimit: 0
+  template:
+    spec:
+      restartPolicy: OnFailure
+      initContainers: [{{name: first, image: "busybox:1.35", command: ["true"]}}]
+      containers:
+        - name: c
+          image: busybox:1.35
+          command: [sh, -c, "trap 'sleep 6; echo flushed; exit 0' TERM; touch /tmp/ready; sleep 3600 & wait"]
+          readinessProbe: {{exec: {{command: [cat, /tmp/ready]}}, periodSeconds: 1}}
+---
+apiVersion: v1
+kind: Pod
+metadata: {{name: deaf}}
+spec:
+  restartPolicy: Never
+  terminationGracePeriodSeconds: 3600
+  containers:
+    - name: c
+      image: busybox:1.35
+      command: {json.dumps(["sh", "-c", SERVES])}
+      readinessProbe: {{tcpSocket: {{port: 8080}}, periodSeconds: 1}}
+      lifecycle: {{preStop: {{httpGet: {{port: 8080, path: /cgi-bin/stop}}}}}}
+"""
+
+
+def check_down_and_up(cluster: Cluster) -> None:
+    """`down` would time out if it waited for the pod whose first process has no handler."""
+
+    def wait_until_ready(restarts: int) -> None:
+        count = f"--for=jsonpath={{.status.containerStatuses[0].restartCount}}={restarts}"
+        for condition in (count, "--for=condition=Ready"):
+            cluster.kubectl("wait", "pod", "--all", condition, "--timeout=100s")
+
+    cluster.kubectl("apply", "-f", "-", stdin=WORKLOADS)
+    cluster.kubectl("wait", "job/work", "--for=jsonpath={.status.ready}=1", "--timeout=100s")
+    wait_until_ready(0)
+    assert "warning" not in cluster.hardway("down")
+    cluster.hardway("up")
+    wait_until_ready(1)
+    assert cluster.kubectl("logs", "job/work", "-c", "c", "--previous") == "flushed\n"
+    assert cluster.kubectl("logs", "deaf", "--previous") == "hooked\n"
+    assert "conditions" not in cluster.get("job", "work")["status"]
+
+
+@pytest.mark.needs("containerd")
+def test_pods_get_their_time_and_their_interrupted_work_runs_again(cluster: Cluster) -> None:
+    cluster.hardway("up")
+    check_down_and_up(cluster)
+
+
+@pytest.mark.parametrize(
+    "rootless",
+    [pytest.param(False, marks=pytest.mark.embedded), pytest.param(True, marks=pytest.mark.rootless)],
+)
+def test_the_same_holds_for_the_embedded_runtime(rootless: bool) -> None:
+    with small_cluster("grace", rootless=rootless) as (cluster, _):
+        check_down_and_up(cluster)

@@ -5,11 +5,14 @@ without root.
 from __future__ import annotations
 
 import asyncio
+import re
+import signal
 import subprocess
 import sys
 import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from pathlib import Path
+from typing import Any
 
 import grpc
 import grpc.aio
@@ -190,6 +193,23 @@ def test_a_command_that_takes_too_long_times_out(play: Play, tmp_path: Path) -> 
             runtime, {"name": "c"}, container_id, "", {"exec": {"command": ["sleep", "30"]}}, 1.0
         )
         assert outcome == Outcome(False, 'command timed out: "sleep 30" timed out after 1s', timed_out=True)
+
+    play(scenario)
+
+
+@pytest.mark.needs("root")
+@pytest.mark.parametrize("play", ["containerd", *EMBEDDED], indirect=True)
+def test_the_first_process_of_a_container_is_known_while_it_runs(play: Play, tmp_path: Path) -> None:
+    async def scenario(runtime: Any) -> None:
+        config = sandbox_config(tmp_path)
+        sandbox_id = await runtime.run_sandbox(config)
+        container_id = await runtime.create_container(sandbox_id, container_config("sleep", "1000"), config)
+        await runtime.start_container(container_id)
+        pid, stop_signal = await runtime.first_process(container_id)
+        status = await asyncio.to_thread(Path(f"/proc/{pid}/status").read_text)
+        assert stop_signal == signal.SIGTERM and re.search(r"(?m)^NSpid:.*\s1$", status)
+        await runtime.stop_container(container_id, 0)
+        assert await runtime.first_process(container_id) is None
 
     play(scenario)
 

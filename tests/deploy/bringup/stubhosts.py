@@ -115,6 +115,8 @@ class StubHosts:
             }
             program = [sys.executable, "-I", "-S", str(Path(__file__).with_name("stubhost.py"))]
             command = [*UNSHARE, *program, json.dumps(settings)]
+            if stopped := self._processes.get(name):
+                stopped.communicate()
             self._processes[name] = subprocess.Popen(command, stdout=subprocess.PIPE)
         for name in names:
             output = self._processes[name].stdout

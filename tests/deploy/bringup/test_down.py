@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import json
+import shutil
 import subprocess
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
@@ -18,20 +18,13 @@ from deploy.plan.state import IMAGES, INIT, INIT_SOCKET, State
 from deploy.system import cgroups, hostenvironment
 from deploy.topology import Topology
 from tests.deploy.backup.objects import by_hand
+from tests.deploy.bringup import stoppods
 from tests.deploy.bringup.livecluster import VOLUMES, LiveCluster
 from tests.deploy.bringup.stubhosts import SMALL, StubHosts, TemporaryState
 from tests.support.privatemachine import PrivateMachine
 
 pytestmark = pytest.mark.medium
 ALL = [host.name for host in SMALL.hosts]
-# In place of the program that stops containers. It records its input, and whether it runs on a host.
-STOP_CONTAINERS = """
-import json, os, sys
-pods = {each["pod"]["metadata"]["name"]: each["grace"] for each in json.load(sys.stdin)}
-with open(os.environ["JOURNAL"], "a") as journal:
-    print("pods stopped", sys.argv[1], os.listdir("/run"), json.dumps(pods), file=journal)
-print(*(f"stopped default/{name}" for name in pods), sep="\\n")
-"""
 
 
 @pytest.fixture
@@ -45,13 +38,22 @@ def running(
     """All hosts are up. worker-0 has a pod with a volume that is in memory, and a pod without one."""
     (tmp_path / "kubelet").mkdir()
     (tmp_path / "kubelet/__init__.py").touch()
-    (tmp_path / "kubelet/stopcontainers.py").write_text(STOP_CONTAINERS)
-    variables = {"PYTHONPATH": str(tmp_path), "JOURNAL": str(tmp_path / "hosts/journal")}
+    shutil.copy(stoppods.__file__, tmp_path / "kubelet")
+    pods = [
+        {"uid": n, "namespace": "default", "name": n, "grace": 30, "is_static": False}
+        for n in ("db-0", "plain-0")
+    ]
+    variables = {
+        "PYTHONPATH": str(tmp_path),
+        "JOURNAL": str(tmp_path / "hosts/journal"),
+        "PODS": json.dumps(pods),
+    }
     usual = hostenvironment.for_command
     monkeypatch.setattr(hostenvironment, "for_command", lambda shell: usual(shell) | variables)
     state.with_keys()
     hosts.start(SMALL, *ALL)
     hosts.change("worker-0", "kubelet", arguments=["--container-runtime-endpoint=unix:///run/mine.sock"])
+    hosts.change("worker-1", "kubelet", arguments=["--root-dir", "/mine"])
     state.router_netns.touch()
     cluster.server.on_sleep = lambda: None
     cluster.add_volume(by_hand("scratch", "/tmp/scratch", "worker-0"))
@@ -71,21 +73,32 @@ def stop(hosts: StubHosts, cluster: Topology = SMALL, limit: float | None = None
 
 def test_pods_stop_first_and_leases_are_released_before_the_hosts_stop(running: StubHosts) -> None:
     said = stop(running)
-    assert running.journal("exited", "stopped", "shutdown")[:5] == [
-        "worker-0 exited kubelet",
-        'pods stopped unix:///run/mine.sock [] {"db-0": 30.0, "plain-0": 5.0}',
-        *(f"controller-0 exited {unit}" for unit in down.ELECTED),
+    journal = running.journal("exited", "stopped", "shutdown")
+    assert journal[:2] == ["worker-0 exited kubelet", "worker-1 exited kubelet"]
+    assert sorted(journal[2:4]) == [
+        'pods stopped unix:///run/containerd/containerd.sock /mine {"db-0": 30, "plain-0": 30}',
+        'pods stopped unix:///run/mine.sock /var/lib/kubelet {"db-0": 30, "plain-0": 30}',
     ]
+    assert journal[4:7] == [f"controller-0 exited {unit}" for unit in down.ELECTED]
     assert sorted(running.journal("shutdown")) == sorted(f"{name} shutdown" for name in ALL)
     [warning] = said
     assert warning.startswith("warning: claim default/of-scratch: its data in /tmp/scratch is only in memory")
     assert (running.state.host("worker-0") / "var-log").is_dir()
 
 
-@pytest.mark.parametrize(("limit", "pods"), [(0, []), (2, [{"db-0": 2, "plain-0": 2}])])
-def test_the_grace_period_has_the_users_limit(running: StubHosts, limit: float, pods: list[object]) -> None:
-    assert len(stop(running, limit=limit)) == len(pods)
-    assert [json.loads(line.split(maxsplit=4)[4]) for line in running.journal("stopped")] == pods
+@pytest.mark.parametrize(("limit", "kubelets", "requests"), [(None, 2, 2), (0, 0, 0)])
+def test_clean_stops_the_pods_too_unless_the_limit_is_zero(
+    running: StubHosts, limit: float | None, kubelets: int, requests: int
+) -> None:
+    said: list[str] = []
+    down.stop_pods(running.state, SMALL, SMALL.nodes, limit, said.append, keeps_volumes=False)
+    assert (len(running.journal("exited")), len(running.journal("stopped")), said) == (kubelets, requests, [])
+
+
+def test_without_a_grace_period_down_still_has_the_containers_recorded(running: StubHosts) -> None:
+    assert stop(running, limit=0) == []
+    assert running.journal("exited", "stopped")[:2] == ["worker-0 exited kubelet", "worker-1 exited kubelet"]
+    assert running.journal("stopped") == []
 
 
 @pytest.mark.parametrize(("limit", "seconds"), [(None, 20), (3, 3), (60, 20)])
@@ -121,23 +134,12 @@ def test_a_daemon_that_hangs_and_hosts_that_left_the_topology_stop_too(hosts: St
     assert down.stop(hosts.state, SMALL) == down.Stopped((), ())
 
 
-def test_static_pods_with_leases_end_after_their_kubelet(hosts: StubHosts, tmp_path: Path) -> None:
-    def start(name: str) -> subprocess.Popen[bytes]:
-        (tmp_path / name).symlink_to("/bin/sh")
-        command = ["nsenter", f"--target={pid}", "--net", str(tmp_path / name), "-c", "echo; read line"]
-        process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        assert process.stdout and process.stdout.readline()
-        return process
-
+def test_static_pods_of_controllers_are_stopped_like_other_pods(running: StubHosts) -> None:
     with_pods = replace(SMALL, control_plane="pods")
-    hosts.start(with_pods, "controller-0")
-    pid = hosts.control("controller-0").pid()
-    with start("kube-scheduler") as scheduler, start("kube-apiserver") as apiserver:
-        with ThreadPoolExecutor() as pool:  # a child counts as alive until it is waited for
-            exited = pool.submit(scheduler.wait, 10)
-            down.release_leases(hosts.state, with_pods)
-        assert (exited.result(), apiserver.poll()) == (-15, None)
-    assert hosts.not_running("controller-0") == ["kubelet"]
+    drain.stop_host(running.state, "controller-0")
+    running.start(with_pods, "controller-0")
+    assert len(stop(running, with_pods)) == 1
+    assert "controller-0 exited kubelet" in running.journal() and len(running.journal("stopped")) == 3
 
 
 def test_up_waits_for_the_hosts_of_an_interrupted_down(hosts: StubHosts) -> None:

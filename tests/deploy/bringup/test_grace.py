@@ -1,9 +1,12 @@
-"""`down` gives each pod a bounded grace period, and says what it waits for."""
+"""Every pod gets its own grace period, after the pods that may need it, and each wait has an end."""
 
-from __future__ import annotations
-
-import signal
-import subprocess
+import contextlib
+import json
+import socket
+import sys
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -12,107 +15,173 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from componentbase import virtualtime
 from componentbase.virtualtime import VirtualClock
-from deploy import topology
-from deploy.bringup import clusters, grace
-from deploy.topology import Host
+from deploy.access.control import HostDown
+from deploy.bringup import grace, nfs, stoporder
+from deploy.bringup.stoporder import RunningPod, Stage
+from tests.deploy.bringup import stoppods
 
 CLAIM = [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]
+SERVICE = {"metadata": {"name": "db", "namespace": "default"}, "spec": {"selector": {"app": "db"}}}
+NFS = "31 20 0:50 / /var/lib/kubelet/pods/writer/volumes/kubernetes.io~nfs/v rw - nfs4 a:/ rw,addr=10.0.0.9"
 
 
-def pod(name: str = "db", namespace: str = "default", phase: str = "Running", **spec: Any) -> Object:
-    metadata = {"name": name, "namespace": namespace}
-    return {"metadata": metadata, "spec": {"nodeName": "worker-0", **spec}, "status": {"phase": phase}}
+def pod(name: str, namespace: str = "default", owner: str = "", **spec: Any) -> Object:
+    metadata = {"name": name, "uid": name, "namespace": namespace, "labels": {"app": name}}
+    return {"metadata": metadata | {"ownerReferences": [{"kind": owner}]}, "spec": spec}
+
+
+def running(of: Object, *, is_static: bool = False) -> RunningPod:
+    seconds = o.spec(of).get("terminationGracePeriodSeconds", 30)
+    return RunningPod(
+        o.spec(of).get("nodeName", "a"), o.uid(of), o.namespace(of), o.name(of), seconds, is_static
+    )
+
+
+def stored(*pods: Object) -> dict[str, Object]:
+    services = {"db": SERVICE, "external": SERVICE | {"spec": {}}}
+    found = {stoporder.SERVICES + name: each for name, each in services.items()}
+    return found | {f"/registry/pods/{o.key(each)}": each for each in pods}
+
+
+def stage_of(given: RunningPod, objects: dict[str, Object]) -> Stage:
+    [stage] = (stage for stage, pods in stoporder.in_stages([given], objects, {"writer"}).items() if pods)
+    return stage
 
 
 @pytest.mark.parametrize(
-    ("given", "limit", "seconds"),
+    ("given", "stage"),
     [
-        (pod(), None, 5),
-        (pod(volumes=CLAIM, terminationGracePeriodSeconds=3600), None, 3600),
-        (pod(terminationGracePeriodSeconds=31), None, 31),
-        (pod(volumes=[{"hostPath": {"path": "/mnt"}}]), None, 30),
-        (pod(volumes=CLAIM, terminationGracePeriodSeconds=3), None, 3),
-        (pod(terminationGracePeriodSeconds=3600), 120, 120),
-        (pod(volumes=CLAIM), 0, 0),
-        (pod(terminationGracePeriodSeconds=0), None, 1),
-        (pod(volumes=[{"hostPath": {"path": "/mnt"}}, {"emptyDir": {}}]), None, 30),
-        (pod(volumes=[{"emptyDir": {}}]), None, 30),
-        (pod(volumes=[{"emptyDir": {"medium": "Memory"}}, {"configMap": {"name": "a"}}]), None, 5),
-        (pod(volumes=[{"nfs": {"server": "a", "path": "/"}}]), None, 30),
-        (pod(volumes=[{"iscsi": {"lun": 0}}]), None, 30),
-        (pod(phase="Succeeded"), None, 0),
-        (pod(namespace="kube-system"), None, 0),
-        (pod(namespace="kube-system", volumes=CLAIM), None, 30),
+        (pod("writer", "kube-system"), Stage.NFS_CLIENT),
+        (pod("job", volumes=CLAIM), Stage.CLIENT),
+        (pod("db", "other"), Stage.CLIENT),
+        (pod("db"), Stage.SERVER),
+        (pod("db", volumes=CLAIM), Stage.STORE),
+        (pod("shipper", "kube-system"), Stage.AGENT),
+        (pod("db", owner="DaemonSet"), Stage.AGENT),
+        (pod("dns", "kube-system", priorityClassName="system-cluster-critical"), Stage.CLUSTER_CRITICAL),
+        (pod("network", owner="DaemonSet", priorityClassName="system-node-critical"), Stage.NODE_CRITICAL),
+        (
+            pod("csi", volumes=[{"hostPath": {"path": "/var/lib/kubelet/plugins_registry"}}]),
+            Stage.NODE_CRITICAL,
+        ),
     ],
 )
-def test_the_seconds_of_a_pod(given: Object, limit: float | None, seconds: float) -> None:
-    assert grace.seconds_for(given, limit) == seconds
+def test_the_stage_of_a_pod(given: Object, stage: Stage) -> None:
+    assert stage_of(running(given), stored(given)) is stage
+
+
+def test_the_stage_of_a_pod_that_the_api_does_not_have() -> None:
+    names = ("kube-scheduler-a", "kube-apiserver-a", "etcd-a")
+    static = [stage_of(running(pod(name, "kube-system"), is_static=True), {}) for name in names]
+    assert static == [Stage.STATIC, Stage.API_SERVER, Stage.ETCD]
+    assert stage_of(running(pod("dns", "kube-system")), {}) is Stage.AGENT
+    assert stage_of(replace(running(pod("db")), uid="predecessor"), stored(pod("db"))) is Stage.CLIENT
+
+
+@dataclass
+class Node:
+    """A node with the stand-in for the program. The node `down` is down, and on `broken` it fails."""
+
+    name: str
+    pods: Sequence[Object]
+    journal: Path
+
+    def mounts(self) -> bytes:
+        return NFS.encode() if any(o.name(each) == "writer" for each in self.pods) else b""
+
+    def module(self, name: str) -> list[str]:
+        return ["sh", "-c", f"echo flushed >> {self.journal}"]
+
+    def start_program(self) -> contextlib.AbstractContextManager[socket.socket]:
+        if self.name == "down":
+            raise HostDown("host down is not up")
+        pods = [{k: v for k, v in asdict(running(each)).items() if k != "node"} for each in self.pods]
+        variables = [f"PODS={json.dumps(pods)}", f"JOURNAL={self.journal}"]
+        program = ["env", *variables, sys.executable, "-I", "-S", stoppods.__file__]
+        return grace.spawned(["echo", '{"error": "no runtime"}'] if self.name == "broken" else program)
 
 
 def stop(
-    script: str, clock: VirtualClock, *pods: Object, said: list[str] | None = None
-) -> tuple[list[str], list[grace.Program]]:
-    """Stop pods with a shell script in place of the program. worker-2 does not respond."""
-    programs, said = list[grace.Program](), [] if said is None else said
+    folder: Path, *pods: Object, limit: float | None = None, said: list[str] | None = None
+) -> list[object]:
+    """Stop the pods, and return what the nodes were asked to do."""
+    (journal := folder / "journal").touch()
+    names = dict.fromkeys(running(each).node for each in pods)
+    nodes = [Node(name, [each for each in pods if running(each).node == name], journal) for name in names]
+    grace.stop_pods(nodes, lambda: stored(*pods), limit, ([] if said is None else said).append)
+    steps = (line.removeprefix("pods stopped ") for line in journal.read_text().splitlines())
+    return [step if step == "flushed" else json.loads(step) for step in steps]
 
-    def start(host: Host) -> grace.Program | None:
-        if host.name == "worker-2":
-            return None
-        command = ["sh", "-c", f"cat > /dev/null; {script}"]
-        programs.append(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
-        return programs[-1]
 
-    stored = {f"/registry/pods/{o.key(each)}": each for each in pods} | {"/registry/other/x": pod("other")}
+def test_each_pod_gets_its_own_grace_period_and_the_stages_span_the_nodes(tmp_path: Path) -> None:
+    pods = [
+        pod("shipper", "kube-system"),
+        pod("db", nodeName="b", terminationGracePeriodSeconds=3600),
+        pod("flusher", terminationGracePeriodSeconds=25),
+        pod("writer", nodeName="b"),
+    ]
+    assert stop(tmp_path, *pods) == [
+        {"writer": 30},
+        "flushed",
+        {"flusher": 25},
+        {"db": 3600},
+        {"shipper": 30},
+    ]
+
+
+def test_the_limit_is_for_all_stages_together(tmp_path: Path) -> None:
+    clock = VirtualClock()
+
+    class Said(list[str]):
+        def append(self, line: str) -> None:
+            clock.advance(7)  # as long as the slow pod has taken
+
     with virtualtime.replace_time(clock):
-        grace.stop_pods(topology.load(clusters.DEFAULT).nodes, stored, None, said.append, start=start)
-    assert None not in [each.returncode for each in programs]
-    return said, programs
+        pods = pod("slow"), pod("short", terminationGracePeriodSeconds=4), pod("db")
+        assert stop(tmp_path, *pods, limit=10, said=Said()) == [{"slow": 10, "short": 4}, {"db": 3}]
 
 
-class Hurried(VirtualClock):
-    """Time passes whenever somebody reads it."""
-
-    def __init__(self, step: float) -> None:
-        super().__init__()
-        self._step = step
-
-    def monotonic(self) -> float:
-        self.advance(self._step)
-        return super().monotonic()
+def test_with_a_limit_of_zero_only_the_nfs_data_is_written(tmp_path: Path) -> None:
+    assert stop(tmp_path, pod("writer"), pod("db"), limit=0) == ["flushed"]
 
 
-def test_it_names_the_pods_that_did_not_stop_by_themselves() -> None:
-    script = "printf 'stopped default/a\\nkilled default/b\\nkilled default/other\\nfailed default/c\\n'"
-    others = [pod("done", phase="Failed", nodeName="worker-1"), pod("far", nodeName="worker-2")]
-    said, programs = stop(script, VirtualClock(), pod("a"), pod("b"), pod("c"), *others)
+def test_problems_are_named_and_do_not_affect_other_nodes(tmp_path: Path) -> None:
+    said: list[str] = []
+    pods = [pod(name, nodeName=name) for name in ("down", "broken", "crash", "slow", "db")]
+    with virtualtime.replace_time(VirtualClock()):
+        assert stop(tmp_path, *pods, said=said)[-1] == {"db": 30}
     assert said == [
-        "default/b did not stop in 5 s, and was killed",
-        "warning: default/c could not be stopped gracefully",
+        "warning: the pods on down could not be stopped gracefully: host down is not up",
+        "warning: the pods on broken could not be stopped gracefully: no runtime",
+        "warning: default/slow was killed",
+        "warning: default/crash could not be stopped gracefully",
     ]
-    assert len(programs) == 1
 
 
-def test_a_program_may_exit_by_itself_after_its_last_report() -> None:
-    said, [program] = stop("echo stopped default/a; sleep 0.05; exit 7", VirtualClock(), pod("a"))
-    assert said == [] and program.returncode == 7
+def test_a_program_that_hangs_is_waited_for_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    class Hurried(VirtualClock):
+        """Once the program has its request, time passes whenever somebody reads it."""
 
+        def monotonic(self) -> float:
+            self.advance(11 * bool((tmp_path / "journal").read_text()))
+            return super().monotonic()
 
-def test_a_program_that_does_not_exit_after_its_last_report_is_killed() -> None:
-    class AfterTheReport(Hurried):
-        def advance(self, seconds: float) -> None:
-            super().advance(seconds * bool(lines))
-
-    lines: list[str] = []
-    _, [program] = stop(
-        "echo killed default/a; exec sleep 600", clock := AfterTheReport(2), pod("a"), said=lines
-    )
-    assert program.returncode == -signal.SIGKILL and grace.EXIT < clock.monotonic() < grace.SLACK
-
-
-def test_a_program_that_hangs_is_given_the_longest_grace_period_and_some_slack() -> None:
-    said, [program] = stop("exec sleep 600", clock := Hurried(11), pod("a"), pod("b", volumes=CLAIM))
+    said: list[str] = []
+    monkeypatch.setattr(grace, "EXIT", 0)
+    with virtualtime.replace_time(Hurried()):
+        assert stop(tmp_path, pod("hang"), pod("db"), said=said) == [{"hang": 30}]
     assert said == [
-        "waiting up to 30 s for pods to stop: default/a, default/b",
-        "warning: default/a, default/b could not be stopped gracefully",
+        "waiting up to 30 s for pods to stop: default/hang",
+        "warning: default/hang could not be stopped gracefully",
+        "warning: default/db could not be stopped gracefully",
     ]
-    assert program.returncode == -signal.SIGKILL and clock.monotonic() == 7 * 11
+
+
+def test_an_export_that_was_given_up_is_named(tmp_path: Path) -> None:
+    class GivingUp(Node):
+        def module(self, name: str) -> list[str]:
+            return ["echo", "nas:/old: no route"]
+
+    said: list[str] = []
+    nfs.flush(nfs.clients([GivingUp("worker-0", [pod("writer")], tmp_path)]), said.append)
+    assert said[-1] == "warning: worker-0 loses any data that it has not yet written to nas:/old: no route"

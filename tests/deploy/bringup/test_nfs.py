@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import socket
 import time
 from collections.abc import Callable
@@ -11,11 +10,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from deploy.bringup import down, nfs
 from deploy.hosts import nfsflush
 from deploy.hosts.nfsflush import Export
-from deploy.plan.state import State
-from tests.deploy.bringup.stubhosts import SMALL
 
 VOLUME = "/var/lib/kubelet/pods/{}/volumes/kubernetes.io~nfs/v"
 MOUNTS = f"""\
@@ -74,27 +70,3 @@ def test_the_wait_lasts_while_the_server_works(
 def test_the_error_of_a_flush_is_reported(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         assert nfsflush.flush(Export("a:/", server.getsockname(), (tmp_path / "gone",))).startswith("sync: ")
-
-
-def test_an_export_that_was_given_up_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(nfs.namespaces, "inside", lambda pid, command: ["echo", "nas:/old: no route"])
-    said: list[str] = []
-    nfs.flush({"worker-0": nfs.Client(os.getpid(), frozenset())}, said.append)
-    assert said[-1] == "warning: worker-0 loses any data that it has not yet written to nas:/old: no route"
-
-
-@pytest.mark.parametrize(
-    ("limit", "steps"), [(None, [["client"], "flush", ["client", "server"]]), (0, ["flush"])]
-)
-def test_the_data_is_written_before_a_server_in_a_pod_stops(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, limit: float | None, steps: list[object]
-) -> None:
-    done: list[object] = []
-    pods = {name: {"metadata": {"name": name, "uid": name}} for name in ("client", "server")}
-    monkeypatch.setattr(down, "Control", Mock())
-    monkeypatch.setattr(down.objects, "current", lambda *_: pods)
-    monkeypatch.setattr(nfs, "clients", lambda *_: {"worker-0": nfs.Client(1, frozenset({"client"}))})
-    monkeypatch.setattr(nfs, "flush", lambda *_: done.append("flush"))
-    monkeypatch.setattr(down.grace, "stop_pods", lambda hosts, stored, *_, **__: done.append(list(stored)))
-    down.stop_pods(State("lab", tmp_path), SMALL, SMALL.nodes, limit, print)
-    assert done == steps

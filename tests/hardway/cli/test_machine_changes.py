@@ -35,6 +35,7 @@ SSH = """#!/bin/sh
 for word; do login=$command; command=$word; done
 cd "$(dirname "$0")/${login#*@}" 2> /dev/null || { echo "No route to host" >&2; exit 255; }
 trap '[ $? = 0 ] || echo hardway: the command has failed >&2' EXIT
+case $command in *"stop kubelet"*) echo '{"pods": []}';; esac
 cat > /dev/null
 echo "${login##*.} $command" >> ../journal
 case $command in
@@ -135,15 +136,12 @@ def test_down_fails_for_a_lost_machine_that_the_file_still_lists(
     assert capsys.readouterr() == ("", "hardway: worker-1: it is not reachable\n")
 
 
-@pytest.mark.parametrize(("verb", "stopped"), [("down", ["worker-1 kubelet"]), ("clean", [])])
-def test_pods_get_their_grace_period_from_down_but_not_from_clean(
-    machines: Recorded, server: memoryapi.Server, verb: str, stopped: list[str]
-) -> None:
-    server.create("/api/v1/namespaces/default/serviceaccounts", {"metadata": {"name": "default"}})
-    spec = {"nodeName": "worker-1", "containers": [{"name": "c", "image": "c"}]}
-    server.create("/api/v1/namespaces/default/pods", {"metadata": {"name": "db"}, "spec": spec})
+@pytest.mark.parametrize("verb", ["down", "clean"])
+def test_the_pods_are_stopped_gracefully(machines: Recorded, verb: str) -> None:
+    (machines.folder("worker-1") / "facts").write_text(json.dumps({"active": ["containerd"]}))
     assert machines.hardway(verb) == 0
-    assert machines.sent("kubelet") == stopped
+    assert machines.sent("kubelet", "stop", "remove")[0] == "worker-1 kubelet"
+    assert machines.sent("kubelet") == ["worker-1 kubelet"]
 
 
 def test_clean_frees_the_machines_and_removes_the_state_and_the_context(

@@ -79,7 +79,7 @@ def test_other_clusters_are_neither_listed_nor_deleted(
     monkeypatch.setattr(commands, "_hardway", lambda arguments, *words: ran.append(words))
     for line in ("get clusters", "delete cluster --name lab", "delete clusters --all"):
         assert main.main(line.split()) == 0
-    assert (capsys.readouterr().out, ran) == ("a\n", [("a", "clean")])
+    assert (capsys.readouterr().out, ran) == ("a\n", [("a", "clean", "--grace-period=0")])
     assert main.main(["create", "cluster", "--name", "a"]) == 1
     assert "already exist" in capsys.readouterr().err and len(ran) == 1
 
