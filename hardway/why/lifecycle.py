@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
+from apimachinery import interruptions, quantity
 from apimachinery import objects as o
-from apimachinery import quantity
 from apimachinery.objects import Object
 from hardway.why import components as by
 from hardway.why import (
@@ -64,6 +64,8 @@ def cannot_start(container: Container) -> bool:
 def broken(cluster: ClusterState, container: Container) -> Chain:
     """Return the cause if the container cannot start or has exited unexpectedly."""
     state, last = container.status.get("state") or {}, o.dig(container.status, "lastState", "terminated")
+    if last and last.get("reason") == interruptions.REASON:
+        last = None  # Hardway has stopped it, so that exit says nothing about the program
     if terminated := state.get("terminated"):
         if container.is_sidecar and o.status(container.pod).get("phase") == "Failed":
             return []  # the kubelet stopped the sidecar because the other containers had exited

@@ -132,6 +132,8 @@ CASES = [
     transient("deleted before scheduling",
               [deleted(pod({}, nodeName=""), overdue=99, deletionGracePeriodSeconds=1)], "being deleted"),
     # Restarts
+    transient("interrupted", [app(container(state={"waiting": {"reason": "ContainerCreating"}},
+              lastState={"terminated": {"exitCode": 143, "reason": "Interrupted"}}))], "start", never="143"),
     Case("one crash", [app(restarted(1))], "",
          "restarted 1 time. Its previous run ended 5 s ago with code 1"),
     Case("two crashes", [app(restarted(2))], "exited with code 1"),
