@@ -188,12 +188,15 @@ class Supervisor:
                 self.load(name)
             except (UnitFileError, OSError) as error:
                 self.units[name] = services.failing(self.given[name], error)
-        for name in self.given:
+        deferred = {name for name, unit in self.given.items() if not unit.starts_at_boot}
+        names = [name for name in self.given if name not in deferred]
+        for name in names:
             if self.units[name].held:
                 self.lives[name].mark_held(self.clock())
             else:
                 self.start(name)
-        for name in (*self.given, *sorted(link.stem for link in Path(systemd.WANTS).glob("*.service"))):
+        enabled = {link.stem for link in Path(systemd.WANTS).glob("*.service")} - deferred
+        for name in (*names, *sorted(enabled)):
             try:
                 if name not in self.units:
                     self.load(name)

@@ -16,6 +16,7 @@ import pytest
 from deploy import systemd
 from deploy.access.control import Control, Refused
 from deploy.hosts import inhibitors, programs, supervisor
+from deploy.hosts.restarts import HOLD
 from deploy.hosts.supervisor import Supervisor
 from deploy.plan.units import Rules, Unit
 from deploy.systemd import services
@@ -183,6 +184,12 @@ def test_a_unit_without_a_log_is_tried_again(host: Host, capfd: pytest.CaptureFi
     Path("/var/log/a.log").rmdir()
     host.wait(1)
     assert host.states() == {"a": "running"}
+
+
+def test_a_unit_that_does_not_start_at_boot_waits_for_its_own_start(host: Host) -> None:
+    host.boot(unit("a", held=True, starts_at_boot=False), unit("b", held=True))
+    host.wait(10 * HOLD)
+    assert host.states() == {"a": "stopped", "b": "running"}
 
 
 def test_large_logs_are_rotated_now_and_then(host: Host, machine: PrivateMachine) -> None:
