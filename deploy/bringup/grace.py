@@ -144,7 +144,7 @@ def stop_pods(
                 programs.sockets[node.name] = stack.enter_context(node.start_program())
             except (HostDown, Refused, OSError) as error:
                 say(f"warning: the pods on {node.name} could not be stopped gracefully: {error}")
-        pods = _running_pods(programs, say)
+        pods = _running_pods(programs, START if limit is None else min(START, limit + SLACK), say)
         clients = nfs.clients(nodes)
         writers = {uid for client in clients for uid in client.pods}
         end = time.monotonic() + (math.inf if limit is None else limit)
@@ -157,11 +157,11 @@ def stop_pods(
                 nfs.flush(clients, say)
 
 
-def _running_pods(programs: _Programs, say: Say) -> list[RunningPod]:
+def _running_pods(programs: _Programs, seconds: float, say: Say) -> list[RunningPod]:
     """Wait for the first report of each program."""
     problems = dict.fromkeys(programs.sockets, "the node did not respond")
     silent, pods = set(programs.sockets), []
-    deadline = time.monotonic() + START
+    deadline = time.monotonic() + seconds
     while silent & programs.sockets.keys() and time.monotonic() < deadline:
         for node, report in programs.receive():
             silent.discard(node)

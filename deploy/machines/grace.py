@@ -1,4 +1,4 @@
-"""Stops the pods on machines gracefully before `down` and `clean`, with `deploy.bringup.grace`."""
+"""Stops the pods on machines gracefully before a command stops the machines, with `deploy.bringup.grace`."""
 
 import contextlib
 from collections.abc import Callable, Sequence
@@ -27,10 +27,12 @@ def stop_pods(
             return not is_foreign and "containerd" in found.get("active", ())
         return False
 
-    nodes = [
-        grace.SystemdNode(host.name, Machine(host).command, PYTHON, program_arguments(topology, state, host))
-        for host, is_own in zip(hosts, each(hosts, is_ours), strict=True)
-        if is_own
-    ]
     with grace.best_effort(say):
+        nodes = [
+            grace.SystemdNode(
+                host.name, Machine(host).command, PYTHON, program_arguments(topology, state, host)
+            )
+            for host, is_own in zip(hosts, each(hosts, is_ours), strict=True)
+            if is_own
+        ]
         grace.stop_pods(nodes, partial(grace.objects_from_api, state), limit, say)

@@ -1,6 +1,7 @@
 """`hardway reboot`: restarts one machine while applications stay available.
 
-A worker is drained first. The command exits when everything on the machine is healthy again.
+A worker is drained first, and the pods that stay are stopped as by `down`. The command exits when everything
+on the machine is healthy again.
 """
 
 from __future__ import annotations
@@ -17,9 +18,11 @@ from deploy.access.readiness import node_problem
 from deploy.bringup import drain
 from deploy.bringup.drainrules import DEFAULTS, DrainOptions
 from deploy.bringup.goals import now
+from deploy.machines import grace
 from deploy.machines.ssh import MachineError, NoSession, Remote
 from deploy.machines.up import ask
-from deploy.topology import Host
+from deploy.plan.state import State
+from deploy.topology import Host, Topology
 
 # A container that acts as a machine keeps the kernel's boot ID. Only its pid 1's start time changes.
 BOOT = "cat /proc/sys/kernel/random/boot_id && cut -d ' ' -f 22 /proc/1/stat"
@@ -29,6 +32,8 @@ BOOT = "cat /proc/sys/kernel/random/boot_id && cut -d ' ' -f 22 /proc/1/stat"
 class Reboot:
     """Reboots one machine, draining it first if it is a worker."""
 
+    topology: Topology
+    state: State
     host: Host
     api: Api
     report: Reporter
@@ -55,6 +60,8 @@ class Reboot:
 
     def _restart(self) -> Sequence[Missed]:
         before = self._boot()
+        limit = self.options.grace_period if self.options.grace_period >= 0 else None
+        grace.stop_pods(self.state, self.topology, [self.host], limit, self.report.step)
         with contextlib.suppress(NoSession):  # the machine may close the connection before it replies
             Remote(self.host).run("systemctl reboot")
         return self._await("has started again", partial(self._boot_problem, before)) or self._await(

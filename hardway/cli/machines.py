@@ -67,9 +67,8 @@ def reboot(context: Context) -> int:
     """Reboot a machine, and wait until it is healthy again."""
     report = Reporter()
     api = Api.from_kubeconfig(context.admin_kubeconfig)
-    missed = Reboot(
-        context.host(), api, report, context.arguments.timeout, draining.chosen(context.arguments)
-    ).run()
+    timeout, options = context.arguments.timeout, draining.chosen(context.arguments)
+    missed = Reboot(context.topology, context.state, context.host(), api, report, timeout, options).run()
     if missed:
         report.missed(missed)
     return 1 if missed else 0

@@ -46,7 +46,7 @@ from deploy.images import stored
 from deploy.images.catchup import CatchUp
 from deploy.inventory import objects
 from deploy.inventory.folders import Inventory, former_workers
-from deploy.machines import roster
+from deploy.machines import grace, roster
 from deploy.machines.remote import Machine
 from deploy.machines.ssh import Remote
 from deploy.machines.up import Up, ask
@@ -427,6 +427,7 @@ def worker_on_machines(context: Context) -> int:
         return 0
     with _drained(context, api, removal, report, is_up=True):
         found = objects.from_api(api)
+        grace.stop_pods(context.state, context.topology, [host], None, report.step)  # those of DaemonSets
         ask(host, "remove")
         drain.forget(api, host.name)
         applied.remove_host(context.state.root, host.name)

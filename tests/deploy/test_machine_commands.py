@@ -261,8 +261,12 @@ def test_a_rebooted_worker_is_drained_first_and_takes_pods_again_once_it_works(
     machines.file(name, "boot").write_text("first")
     units = [{"name": "a", "lacking": ""}, {"name": "b", "lacking": lacking}]
     machines.file(name, "status").write_text(json.dumps(units))
-    found = Reboot(FAR.host(name), cluster.api, machines.report, timeout=0 if missed else 20).run()
+    machines.set_facts("worker-0", active=["containerd"])
+    found = Reboot(
+        FAR, machines.state, FAR.host(name), cluster.api, machines.report, timeout=0 if missed else 20
+    ).run()
     assert [(each.goal.name.partition(": ")[2], each.problem) for each in found] == missed
+    assert machines.having("stopped") == ["worker-0"] * (name == "worker-0")
     assert machines.file(name, "boot").read_text() == "second\n" and cluster.cordoned() == cordoned
     assert missed or cluster.pods() == {"web": ["worker-1" if name == "worker-0" else "worker-0"]}
 
@@ -272,7 +276,7 @@ def test_a_worker_is_not_rebooted_if_a_pod_would_be_lost(machines: Machines, clu
     cluster.add("DaemonSet", "agent", "worker-0")
     machines.file("worker-0", "boot").write_text("first")
     with pytest.raises(DrainError, match=r"drained:\n  pod default/plain-0 .*--force\)\nMove"):
-        Reboot(FAR.host("worker-0"), cluster.api, machines.report, timeout=0).run()
+        Reboot(FAR, machines.state, FAR.host("worker-0"), cluster.api, machines.report, timeout=0).run()
     assert machines.file("worker-0", "boot").read_text() == "first" and cluster.cordoned() == []
     assert cluster.pods() == {"plain": ["worker-0"], "agent": ["worker-0"]}
 
