@@ -12,6 +12,10 @@ from typing import Self
 
 KIND_PREFIX = "kind-"  # kind's cluster NAME is Hardway's cluster `kind-NAME`
 BARE_NAME = "bare"  # the name that `hardway bare` assumes
+KIND_CLOUD_PROVIDER = (
+    "For the built-in load balancer and ingress controller, create the cluster again with the environment "
+    "variable `HARDWAY_KIND_CLOUD_PROVIDER=true`."
+)
 # These commands act on no cluster, so they get no options.
 WITHOUT_CLUSTER = frozenset(
     {"api", "completion", "envtest", "etcd", "explore", "help", "install-packages", "list", "version"}

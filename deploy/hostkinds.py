@@ -11,6 +11,7 @@ from typing import NamedTuple
 from deploy.access.api import Api
 from deploy.access.host import ClusterHost, HostAccess, LocalHost
 from deploy.addons.folders import Folders
+from deploy.advice import hardway
 from deploy.bare import installed, layout
 from deploy.bare.access import BareHost, with_containerd
 from deploy.gateway import urls
@@ -73,7 +74,7 @@ def addon_folders(topology: Topology, state: State, *, for_change: bool) -> Abst
     if topology.on_machines:
         return addonfolders.fetched(topology, state)
     if for_change and not any(state.host(host.name).exists() for host in topology.by_role("controller")):
-        raise ValueError("addons: there is no cluster yet; run `hardway up` to create it")
+        raise ValueError(f"addons: there is no cluster yet; run `{hardway('up')}` to create it")
     return nullcontext(Folders(topology, state))
 
 
@@ -92,7 +93,6 @@ class ImageReceivers(NamedTuple):
 
     reached: Sequence[HostAccess]
     absent: Sequence[str]  # the first half of a message for each problem; the command appends its advice
-    start_command: str = "hardway up"
     embedded: bool = False  # the nodes read the archives themselves
 
 
@@ -102,7 +102,7 @@ def image_receivers(topology: Topology, state: State) -> ImageReceivers:
         running = with_containerd(state)
         others = sorted({node.name for node in topology.nodes} - {node.host for node in running})
         absent = [f"{name}: containerd is not running; once it is," for name in others]
-        return ImageReceivers(running, absent, "hardway bare up")
+        return ImageReceivers(running, absent)
     if topology.on_machines:
         hosts = roster.workers(topology, state.kubeconfig)
         problems = each(hosts, roster.problem)

@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
 from apimachinery import atomicfile, yamldoc
+from deploy.advice import hardway
 from deploy.plan.state import State
 from deploy.system import invoker, statedir
 from pki import exported, kubeconfig
@@ -202,7 +203,7 @@ def _outdated_context(state: State, admin: Kubeconfig) -> str:
     if not is_ours or entries(found, "user").get(name) == user:
         return ""
     return (
-        f"The context {name} in {file} has outdated credentials. Run `hardway kubeconfig --merge` to "
+        f"The context {name} in {file} has outdated credentials. Run `{hardway('kubeconfig --merge')}` to "
         "update them."
     )
 

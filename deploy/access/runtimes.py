@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from deploy.advice import hardway
 from deploy.plan.state import State
 from deploy.system import packages, rootless
 from deploy.topology import Topology, TopologyError
@@ -53,7 +54,7 @@ def settled(topology: Topology, state: State) -> tuple[Topology, Choice]:
     if raised and raised != topology.runtime:
         raise TopologyError(
             f"runtime: the cluster is running with {raised}, but the topology specifies {topology.runtime}; "
-            "run `hardway down` first"
+            f"run `{hardway('down')}` first"
         )
     choice = choose(topology.runtime, root=not rootless.inside(), absent=absent_for_containerd())
     return replace(topology, runtime=choice.name), choice

@@ -19,6 +19,7 @@ from deploy.addons.folders import LEFT_OUT, REMOVED, Folders, source_record
 from deploy.addons.leftout import STORAGE
 from deploy.addons.presence import Presence
 from deploy.addons.table import ADDONS
+from deploy.advice import KIND_CLOUD_PROVIDER, hardway, selected
 
 VOLUMES_STAY = (
     "Its volumes keep their data, and pods can still use them. They cannot be deleted or expanded without "
@@ -49,7 +50,9 @@ def row(
     modes = sorted({obj["metadata"]["labels"][MODE_LABEL] for obj in objects}, reverse=True)
     missing = [host for host in folders.all() if host not in holders]
     state = (
-        f"not on {', '.join(missing)}; run `hardway up` to copy it" if missing else presence.state(objects)
+        f"not on {', '.join(missing)}; run `{hardway('up')}` to copy it"
+        if missing
+        else presence.state(objects)
     )
     return name, ",".join(modes) or "-", str(len(objects)), state
 
@@ -69,15 +72,17 @@ def add(folders: Folders, file: str, mode: str | None, *, replace: bool = False)
     """
     name = Path(file).stem
     if name in ADDONS and (field := ADDONS[name].field) in folders.topology.left_out:
+        if field == "ingress" and selected().made_by == "kind":
+            raise ValueError(f"{name} is not part of this cluster. {KIND_CLOUD_PROVIDER}")
         raise ValueError(
-            f"{name} is disabled in the topology; remove `addons.{field}` there, and run `hardway up`"
+            f"{name} is disabled in the topology; remove `addons.{field}` there, and run `{hardway('up')}`"
         )
     if name in folders.removed() and not Path(file).exists():
         folders.remove(f"{name}.yaml")
-        return f"{name}: the next `hardway up` will reinstall it"
+        return f"{name}: the next `{hardway('up')}` will reinstall it"
     if name in ADDONS:
         raise ValueError(
-            f"{name} is the name of a built-in add-on, which `hardway up` manages; rename the file"
+            f"{name} is the name of a built-in add-on, which `{hardway('up')}` manages; rename the file"
         )
     content = labelled(file, mode)
     try:
@@ -180,7 +185,7 @@ def refuse_taken(folders: Folders, name: str, objects: Sequence[Object]) -> None
         for obj in objects_of(folders, other) if other != name else ():
             if identity(obj) in mine:
                 is_replaceable = other in ADDONS and ADDONS[other].field
-                remedy = f": first run `hardway addons remove {other}`" if is_replaceable else ""
+                remedy = f": first run `{hardway('addons remove', other)}`" if is_replaceable else ""
                 raise BadManifest(f"{described(obj)} belongs to the add-on {other}{remedy}")
 
 
@@ -205,10 +210,8 @@ def remove(folders: Folders, name: str, with_data: Presence | None = None) -> st
     check_removable(folders, name)
     if name in ADDONS:
         folders.write(f"{name}.yaml", REMOVED)
-        said = (
-            f"{name}: its objects will be deleted within seconds; to undo this, run `hardway addons "
-            f"add {name}`"
-        )
+        undo = hardway("addons add", name)
+        said = f"{name}: its objects will be deleted within seconds; to undo this, run `{undo}`"
         return f"{said}\n{VOLUMES_STAY}" if ADDONS[name].field == STORAGE else said
     objects = objects_of(folders, name)
     # If the API is down, this fails while the add-on is still installed, so the command can be repeated.

@@ -17,6 +17,7 @@ from deploy.access.api import Api, APIError
 from deploy.access.control import Control, HostDown
 from deploy.addons.folders import Folders
 from deploy.addons.table import ADDONS
+from deploy.advice import hardway
 from deploy.plan.state import State
 from deploy.topology import Topology
 
@@ -30,7 +31,7 @@ DIAL_TIMEOUT = 3.0
 def causes(topology: Topology, state: State) -> dict[str, str]:
     """Return the disabled components, each mapped to the setting or command that disabled it."""
     if topology.is_bare:
-        return dict.fromkeys((BALANCERS, STORAGE, METRICS, INGRESS), "hardway bare")
+        return dict.fromkeys((BALANCERS, STORAGE, METRICS, INGRESS), hardway("bare"))
     network, folders = topology.network, Folders(topology, state)
     found = {}
     if not network.has_pod_network:
@@ -44,7 +45,7 @@ def causes(topology: Topology, state: State) -> dict[str, str]:
         if addon.field in topology.left_out:
             found[addon.field] = f"addons.{addon.field}: false"
         elif addon.field and addon.name in removed:
-            found[addon.field] = f"hardway addons remove {addon.name}"
+            found[addon.field] = hardway("addons remove", addon.name)
     return found
 
 

@@ -20,7 +20,7 @@ from deploy.topology import Host, Topology
 # A member responds to this read only with a quorum, and only once it has applied all acknowledged writes.
 SAVE = f"""
 {shlex.join(ETCDCTL)} --dial-timeout=4s --command-timeout=6s get --keys-only health >&2 ||
-  {{ echo "its etcd member cannot serve reads; see \\`hardway status\\`" >&2; exit 1; }}
+  {{ echo "its etcd member cannot serve reads" >&2; exit 1; }}
 folder=$(mktemp -d) && trap 'rm -rf "$folder"' EXIT && trap 'exit 1' HUP INT PIPE TERM
 {shlex.join(ETCDCTL)} snapshot save "$folder/db" >&2 && cat "$folder/db"
 """

@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from deploy.advice import hardway
 from deploy.backup import archive, etcd, plan
 from deploy.backup.archive import Content
 from deploy.inventory import keys, objects
@@ -38,6 +39,8 @@ def _missing_data(content: Content) -> Iterator[str]:
     if content.about.format == 1:
         used = plan.images_of_pods(stored)
         yield "loaded and pushed images" + (f"; pods use {format_names(used)}" if used else "")
-        yield "add-ons from `hardway addons add`: their objects will be removed unless you add them again"
+        yield (
+            f"add-ons from `{hardway('addons add')}`: their objects will be removed unless you add them again"
+        )
     if unreadable := keyring.unreadable(values):
         yield f"a key that opens {format_names(unreadable)}"

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from deploy.advice import hardway
 from deploy.backup.archive import IMAGES, VOLUMES, About
 from deploy.inventory import volumes
 from deploy.inventory.volumes import STORED_PODS, STORED_VOLUMES, SYSTEM, format_names, host_of, title_of
@@ -78,7 +79,7 @@ def _successors(
         load[successor] += counts[host]
         if successor == host:
             placement.moves.append(
-                f"No worker can run all pods of {host}, so `hardway up` will place each volume."
+                f"No worker can run all pods of {host}, so `{hardway('up')}` will place each volume."
             )
         else:
             placement.moves.append(f"The volumes of {host} are now on {successor}.")

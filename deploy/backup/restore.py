@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import shlex
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
 
 from apimachinery import strictpath
+from deploy.advice import hardway
 from deploy.backup import archive, building, fitting, images, migration
 from deploy.backup.archive import BackupError, Content
 from deploy.inventory import objects, replacement
@@ -45,7 +45,7 @@ def unpacked(file: Path, state: State) -> Iterator[Content]:
     except OSError as error:
         if strictpath.exists(scratch / losses.READY):
             raise BackupError(
-                f"{error}. The new cluster is complete; run `hardway up` to move it into place"
+                f"{error}. The new cluster is complete; run `{hardway('up')}` to move it into place"
             ) from None
         raise
     except BadImage as error:
@@ -103,5 +103,5 @@ def _exists_already(file: Path, topology: Topology, state: State) -> str:
     return (
         f"restore: the backup is intact, but cluster {topology.name!r} already exists"
         + (f", with {format_names(titles)}" if titles else "")
-        + f". Run `hardway restore --replace {shlex.quote(str(file))}` to replace it and set its data aside"
+        + f". Run `{hardway('restore --replace', file)}` to replace it and set its data aside"
     )

@@ -12,6 +12,7 @@ from apimachinery import strictpath
 from apimachinery.objects import Object
 from componentbase import interrupts
 from deploy.addons.folders import Folders, changes
+from deploy.advice import hardway
 from deploy.backup import archive, etcd, files, images, keys, topologies, volumes
 from deploy.backup.archive import About, BackupError, Writer
 from deploy.backup.podimages import PodImages
@@ -68,7 +69,7 @@ def save(source: Source, file: Path, without: Collection[str], say: Callable[[st
     topology, state = source.topology, source.state
     if formerworkers.is_unfinished(state) or strictpath.exists(state.root / losses.RESTORING / losses.READY):
         raise BackupError(
-            "a command was interrupted while it was moving data; run `hardway up` to finish the move"
+            f"a command was interrupted while it was moving data; run `{hardway('up')}` to finish the move"
         )
     settings = _settings(source)
     # A former worker still holds the volumes that did not fit on any other worker.

@@ -17,6 +17,7 @@ import yaml
 from apimachinery import atomicfile, strictpath
 from apimachinery.userfiles.nodes import Node
 from deploy import TOPOLOGY_HEADER, topology
+from deploy.advice import Cluster, hardway
 from deploy.plan import folder, sizes
 from deploy.system import kernel
 from deploy.topology import TopologyError, reading
@@ -110,7 +111,7 @@ def find(named: Path | None, name: str | None, root: Path) -> Path:
         refuse_foreign(read(root / KEPT)["name"], name, root)
         return root / KEPT
     if name not in (None, topology.DEFAULT_NAME):
-        raise NoCluster(f"no cluster {name!r} here; run `hardway --name {name} up` to create it")
+        raise NoCluster(f"no cluster {name!r} here; run `{hardway('up')}` to create it")
     return DEFAULT
 
 
@@ -189,12 +190,14 @@ def _check_host_changes(before: sizes.Document, wanted: sizes.Document) -> None:
     if members[0] != members[1]:
         raise TopologyError(
             f"--controllers: the cluster has {len(members[0])} etcd members. To change the number, run "
-            "`hardway backup FILE`, and `hardway restore FILE --name NEW --controllers NUMBER`"
+            f"`{hardway('backup FILE')}`, and "
+            f"`{hardway('restore FILE --name NEW --controllers NUMBER', on=Cluster())}`"
         )
     gone = {host["name"] for host in before["hosts"]} - {host["name"] for host in wanted["hosts"]}
     if gone:
         raise TopologyError(
-            f"--workers cannot remove workers; run `hardway worker remove {min(gone)}`, which drains it first"
+            f"--workers cannot remove workers; run `{hardway('worker remove', min(gone))}`, which drains it "
+            f"first"
         )
 
 
@@ -202,7 +205,7 @@ def changeable(path: Path, root: Path) -> sizes.Document:
     """Read a topology so that a command can change its hosts. Raises TopologyError for a user's own file."""
     if path not in (DEFAULT, root / KEPT):
         raise TopologyError(
-            f"{path} lists the cluster's hosts; edit that file, and run `hardway up`. Before you delete a "
-            "worker from the file, drain it and run `hardway down`"
+            f"{path} lists the cluster's hosts; edit that file, and run `{hardway('up')}`. Before you "
+            f"delete a worker from the file, drain it and run `{hardway('down')}`"
         )
     return read(path)

@@ -15,6 +15,7 @@ from deploy import ExpectedError
 from deploy.access.control import Control, HostDown, Refused
 from deploy.access.goals import last_lines
 from deploy.access.unitstatus import UnitStatus
+from deploy.advice import hardway
 from deploy.plan.state import State
 from deploy.topology import ROUTER
 
@@ -99,7 +100,7 @@ class Watch:
             text = f"{cause}\n{last_lines(self.state.log(host, name))}"
             if host != ROUTER:
                 raise CannotStart(
-                    f"{text}\n\nIf you change the topology, run `hardway down` and `hardway up`."
+                    f"{text}\n\nIf you change the topology, run `{hardway('down')}` and `{hardway('up')}`."
                 )
             self._warned.add(name)
             self.warn(f"warning: {text}")

@@ -21,6 +21,7 @@ from typing import Any
 from componentbase import installed
 from deploy import ROOT
 from deploy.access.control import Control
+from deploy.advice import hardway
 from deploy.bringup import applied, diagnostics, extras, noproxy
 from deploy.bringup.finding import Finding, Topic, check, not_checked
 from deploy.gateway import claim, ports
@@ -356,7 +357,7 @@ def speed() -> Finding:
         if statedir.is_checkout()
         else f"reinstall Hardway with {python}"
     )
-    advice = f"hardway down; {anew}"
+    advice = f"{hardway('down')}; {anew}"
     return check("speed", False, detail, advice, fatal=False)
 
 

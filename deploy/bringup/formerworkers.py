@@ -15,6 +15,7 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy.access.api import MERGE, Api
 from deploy.access.control import Control, HostDown, NotResponding
+from deploy.advice import hardway
 from deploy.bringup import drain, drainrules, journal, renaming
 from deploy.bringup.drainrules import DrainOptions
 from deploy.bringup.handover import VOLUMES, Handover
@@ -25,7 +26,6 @@ from deploy.plan.state import State
 from deploy.topology import Topology
 
 SUCCESSOR = "successor"  # in a former worker's folder: names the worker that already has some of its volumes
-MOVE_ADVICE = "`hardway up` or `hardway worker add` will move it once a suitable worker exists"
 
 
 def is_unfinished(state: State) -> bool:
@@ -165,7 +165,8 @@ class FormerWorkers:
         left = [(volume.title, folder) for volume, folder in inventory.on(name) if not volume.is_dispensable]
         place = kept.trim_worker(inventory, name) if problems else kept.keep_worker(inventory, name)
         for title, problem in problems.items():
-            self.say(f"warning: {title}: {problem}. {MOVE_ADVICE}")
+            movers = f"`{hardway('up')}` or `{hardway('worker add')}`"
+            self.say(f"warning: {title}: {problem}. {movers} will move it once a suitable worker exists")
         if place is None:
             return
         for title, folder in left:

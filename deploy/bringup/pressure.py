@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from deploy.advice import hardway
 from deploy.bringup.finding import Finding
 from deploy.system import cgroups, cpulimits
 
@@ -29,7 +30,6 @@ STALLS = {
     ),
     "io": ("full", 25, "the disk is slow: all programs waited for it", "choose another disk with --state"),
 }
-CHAOS = "`hardway chaos active` shows if a fault is the cause"
 
 
 def _warning(detail: str, fix: str) -> Finding:
@@ -64,9 +64,10 @@ def cgroup_warnings(
     groups: cgroups.Hierarchies, path: str, sleep: Callable[[float], None] = time.sleep
 ) -> Iterator[Finding]:
     """Yield warnings if the cluster's cgroup is frozen, or throttled by its own or a parent's CPU quota."""
+    chaos = f"`{hardway('chaos active')}` shows if a fault is the cause"
     with contextlib.suppress(OSError):  # the cluster may go down meanwhile
         if (freezer := cpulimits.freezer_file(groups, path)) and cpulimits.is_frozen(freezer):
-            yield _warning("all processes of the cluster are frozen", CHAOS)
+            yield _warning("all processes of the cluster are frozen", chaos)
         for group in (Path(path), *Path(path).parents):
             file = cpulimits.quota_file(groups, str(group))
             cores = cpulimits.read_quota(file) if file else None
@@ -74,7 +75,7 @@ def cgroup_warnings(
                 detail = (
                     f"the cluster is throttled: it is using up its CPU quota of {cores * 100:g} % of a core"
                 )
-                yield _warning(detail, f"raise the quota in {file}; {CHAOS}")
+                yield _warning(detail, f"raise the quota in {file}; {chaos}")
 
 
 def _is_throttled(stat: Path, sleep: Callable[[float], None]) -> bool:

@@ -11,6 +11,7 @@ from pathlib import PurePosixPath
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy.access.api import Api, APIError, Unreachable
+from deploy.advice import kubectl
 from deploy.bringup import drain, drainrules
 from deploy.bringup.drain import Drain, DrainError
 from deploy.bringup.drainrules import DrainOptions
@@ -177,7 +178,7 @@ class Removal:
                 self._move(group)
             self._drain.evict_others()
         except (DrainError, OSError, Unreachable, APIError) as error:
-            outcome = f"and remains cordoned until you run `kubectl uncordon {self._name}`"
+            outcome = f"and remains cordoned until you run `{kubectl('uncordon', self._name)}`"
             with contextlib.suppress(Unreachable, APIError, OSError):
                 if is_our_cordon:  # the evicted pods can then return to their volumes
                     drain.uncordon(self._api, self._name)

@@ -16,6 +16,7 @@ from pathlib import Path
 from apimachinery.userfiles.nodes import content_of
 from apimachinery.userfiles.text import decoded
 from deploy import advice, topology
+from deploy.advice import hardway
 from deploy.bringup import applied, clusters
 from deploy.hosts import started
 from deploy.plan import folder, sizes
@@ -132,7 +133,7 @@ class Selection:
         if name not in (None, DEFAULT_NAME) and not (root / clusters.KEPT).exists():
             raise TopologyError(
                 f"cluster {name!r} in {root} was created from a topology file; pass that file with "
-                "--topology. After the next `hardway up`, the cluster remembers it"
+                f"--topology. After the next `{hardway('up')}`, the cluster remembers it"
             )
 
     def current(self, root: Path) -> tuple[Topology, Path]:

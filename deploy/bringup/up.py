@@ -17,6 +17,7 @@ from deploy.access.goals import Goal, Missed, Reporter, pursue
 from deploy.access.readiness import refused
 from deploy.addons import leftout
 from deploy.addons.folders import Folders
+from deploy.advice import hardway
 from deploy.bringup import apiclients, applied, imagegoals, loadedimages, pressure, removal, renewal, updates
 from deploy.bringup.crashloop import Watch
 from deploy.bringup.down import finish_shutdowns
@@ -76,7 +77,7 @@ class BringUp:
         self.refuse_incomplete_hosts(up)
         former = FormerWorkers(topology, state, self.report.step)
         if refusals := list(former.refusals(applied.load(state.root), self.drain)):
-            advice = "Nothing was changed. To reach the pods, put the worker back and run `hardway up`"
+            advice = f"Nothing was changed. To reach the pods, put the worker back and run `{hardway('up')}`"
             raise UpError("\n".join([*refusals, advice]))
         former.handover.drop_unfinished_copies()
         start.preflight(down)
@@ -167,7 +168,7 @@ class BringUp:
             if missing := [unit.name for unit in self.plan.units(host) if unit.name not in has]:
                 raise UpError(
                     f"{host.name} was started for the labs and does not have {missing[0]} yet; continue with "
-                    "`hardway lab`, or run `hardway down` first (your manual changes are kept)"
+                    f"`{hardway('lab')}`, or run `{hardway('down')}` first (your manual changes are kept)"
                 )
 
     def _before_the_start(self, up: Sequence[Host], *, new_admin: bool) -> None:

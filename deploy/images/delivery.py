@@ -10,6 +10,7 @@ from itertools import compress
 from deploy.access.control import HostDown
 from deploy.access.goals import Reporter
 from deploy.access.host import HostAccess
+from deploy.advice import hardway
 from deploy.images import nodes
 from deploy.images.errors import LoadError
 from deploy.images.nodes import Import, Silent
@@ -79,7 +80,7 @@ class Patience:
             self.prolong()
             self._progress.step(f"waiting up to {self._timeout:g} s for {host}: {error}")
         if time.monotonic() >= self._deadline:
-            raise LoadError(f"{host}: {error} (see `hardway logs {host} containerd`)") from error
+            raise LoadError(f"{host}: {error} (see `{hardway('logs', host, 'containerd')}`)") from error
         self._next_attempt = time.monotonic() + min(POLL * self._failures, LONGEST_BACK_OFF)
         self._failures += 1
 

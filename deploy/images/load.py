@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from deploy.access.goals import Reporter
+from deploy.advice import hardway
 from deploy.images import cleanup, folder, nodes, sources, stored
 from deploy.images.cleanup import Workers
 from deploy.images.delivery import TIMEOUT, Delivery, Patience, Progress, retry_on_all
@@ -109,7 +110,7 @@ class Loader:
         """Remove an image name, from the workers first, so that a retry is possible if a worker fails."""
         archives = stored.current(self._directory)
         if not any(name in archive.references for archive in archives):
-            raise LoadError("it is not loaded; `hardway load --list` shows the names")
+            raise LoadError(f"it is not loaded; `{hardway('load --list')}` shows the names")
         pins = {pin for archive in archives for pin in archive.pinned}
         pins_in_use = {pin for archive in archives for pin in archive.pins_without(name)}
         remove = partial(nodes.remove_loaded, names={name, *(pins - pins_in_use)})

@@ -13,6 +13,7 @@ from typing import IO
 from apimachinery import strictpath
 from deploy.addons import folders
 from deploy.addons.folders import PRIVATE
+from deploy.advice import hardway
 from deploy.backup import archive, building, etcd, files, fitting, images, plan, restore, unpacking, volumes
 from deploy.backup.archive import BackupError
 from deploy.backup.fitting import Restoration
@@ -73,7 +74,7 @@ def _refuse_used(run: Up) -> None:
     """
     run.examine()
     used = [name for name, found in run.found.items() if found["store"] or found["active"]]
-    advice = "The backup is intact. Run `hardway clean` to remove that cluster and its data"
+    advice = f"The backup is intact. Run `{hardway('clean')}` to remove that cluster and its data"
     if used:
         raise BackupError(f"{', '.join(used)}: in use by a cluster. {advice}")
     if has_cluster(run.state.root):

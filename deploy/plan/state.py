@@ -17,6 +17,7 @@ from functools import cached_property
 from pathlib import Path
 
 from componentbase import mountinfo, wellknown
+from deploy.advice import Cluster, hardway
 from deploy.plan import folder
 from deploy.plan.lock import held
 from deploy.topology import ROUTER
@@ -89,9 +90,10 @@ class State:
         """
         name = self.id.rpartition("-")[0]
         if name != self.short_name and running_from(self.root):
+            down = hardway("down", on=Cluster(("--state", str(self.root))))
             raise ValueError(
                 f"{self.root} is in use by the cluster {name!r}, not {self.name!r}: pass that cluster's "
-                "--topology, or stop it with `hardway down`"
+                f"--topology, or stop it with `{down}`"
             )
         if not self.run.exists():
             self.refuse_running()
@@ -102,8 +104,8 @@ class State:
         """Raise ValueError if any hosts, such as a rootless cluster's, are running from this folder."""
         if running_from(self.root):
             raise ValueError(
-                f"{self.root} is in use by hosts that this command cannot reach: run `hardway down` as the "
-                "user who started them"
+                f"{self.root} is in use by hosts that this command cannot reach: run `{hardway('down')}` as "
+                "the user who started them"
             )
 
     @property

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import asdict
 from typing import NamedTuple
 
+from deploy import advice
 from deploy.topology.model import Host, Topology, UnitOverride
 
 
@@ -21,6 +22,11 @@ class Needs(enum.Enum):
     UP = "`hardway up`"
     RESTART = "`hardway down` and `hardway up`"
     NEW_CLUSTER = "`hardway clean` and `hardway up`"
+
+    @property
+    def commands(self) -> str:
+        """The commands for this cluster. The manual shows `value`."""
+        return advice.filled(self.value)
 
 
 class Rule(NamedTuple):
@@ -145,7 +151,7 @@ class Change(NamedTuple):
         if self.needs is not Needs.NEW_CLUSTER:
             return (
                 f"{self.where}: the cluster is running with {self.before}, {asked}; this change needs "
-                f"{self.needs.value}"
+                f"{self.needs.commands}"
             )
         # Do not suggest `clean`, because that would delete the cluster's data.
         return f"{self.where}: the cluster was created with {self.before}, {asked}; {NEW_CLUSTER_ADVICE}"

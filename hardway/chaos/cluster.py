@@ -14,6 +14,7 @@ from deploy.access import probes
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.control import Control, HostDown
 from deploy.access.host import ClusterHost
+from deploy.advice import hardway
 from deploy.bringup import selection, settlement
 from deploy.hostkinds import access_to
 from deploy.machines import plan as machine_plan
@@ -90,9 +91,8 @@ class Cluster:
         cluster = cls.settled(loaded, State(loaded.name, folder), topology_file)
         selection.provide_kubeconfig(loaded, cluster.state)
         if not loaded.on_machines and not any(cluster.is_up(host.name) for host in loaded.hosts):
-            raise HostDown(
-                f"the cluster in {cluster.state.root} is not up: run `sudo hardway up` to start it"
-            )
+            up = hardway("up", on=chosen.for_advice(cluster.state.root))
+            raise HostDown(f"the cluster in {cluster.state.root} is not up: run `sudo {up}` to start it")
         return cluster
 
     @property

@@ -15,6 +15,7 @@ from types import FrameType
 
 from componentbase import interrupts
 from componentbase.flags import parse_duration
+from deploy.advice import hardway
 from deploy.hosts import network
 from deploy.plan import lock
 from deploy.plan.state import State
@@ -138,7 +139,7 @@ def before_down(topology: Topology, state: State, arguments: argparse.Namespace)
         # Imported here because it loads the API client.
         from hardway.chaos.real import cleanup
 
-        print("Stopping a `hardway chaos` run and removing what it created.", flush=True)
+        print(f"Stopping a `{hardway('chaos')}` run and removing what it created.", flush=True)
         cleanup.end_runs(cluster)
     active.undo_all(cluster)
     lock.announce(state.lock_file, "")
@@ -157,7 +158,7 @@ def _clean_up_killed_runs(cluster: Cluster) -> bool:
         return True
     if not network.is_namespace(cluster.state.router_netns):
         print(
-            "A killed chaos run left objects in the cluster. They will be removed after `hardway up`.",
+            f"A killed chaos run left objects in the cluster. They will be removed after `{hardway('up')}`.",
             file=sys.stderr,
         )
         return False
@@ -184,7 +185,9 @@ def check_runnable(cluster: Cluster, scenarios: Sequence[schema.Scenario]) -> No
     _clean_up_killed_runs(cluster)  # their faults and objects would interfere with this run
     down = [host.name for host in cluster.topology.hosts if not cluster.is_up(host.name)]
     if down:
-        raise ValueError(f"chaos: these hosts are down: {', '.join(down)}; run `hardway up` to start them")
+        raise ValueError(
+            f"chaos: these hosts are down: {', '.join(down)}; run `{hardway('up')}` to start them"
+        )
     for scenario in scenarios:
         if problem := _why_not_runnable(cluster, scenario):
             raise ValueError(f"chaos: {scenario.name}: {problem}")
@@ -228,9 +231,9 @@ def _check_load(cluster: Cluster, scenarios: Sequence[schema.Scenario]) -> None:
     ]
     if stopped:
         way = (
-            "run `hardway chaos undo` to end the active faults"
+            f"run `{hardway('chaos undo')}` to end the active faults"
             if active.active(cluster)
-            else "run `hardway up` to start it"
+            else f"run `{hardway('up')}` to start it"
         )
         raise ValueError(
             f"chaos: a scenario needs all etcd members, but etcd is stopped on {', '.join(stopped)}; {way}"
@@ -327,7 +330,9 @@ def _finishing(what: str) -> Iterator[list[int]]:
         if len(received) == 1:
             _print_notice(f"Finishing {what} first. Press Ctrl-C again to leave it to the watchdog.")
             return
-        _print_notice("The watchdog will take over. Run `hardway chaos active` to see the remaining faults.")
+        _print_notice(
+            f"The watchdog will take over. Run `{hardway('chaos active')}` to see the remaining faults."
+        )
         # Raising an exception would start undoing the fault here, which can take just as long.
         signal.signal(number, signal.SIG_DFL)
         signal.raise_signal(number)
@@ -357,4 +362,4 @@ def _final_line(entry: Entry, where: str, handle: active.Handle) -> str:
     if handle.record.until is None and not entry.lasting:
         return f"{entry.name} {where}: done"
     id_ = handle.record.id
-    return f"{id_}: {entry.name} {where} is active; run `hardway chaos undo {id_}` to undo it"
+    return f"{id_}: {entry.name} {where} is active; run `{hardway('chaos undo', id_)}` to undo it"

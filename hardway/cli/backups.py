@@ -184,19 +184,16 @@ def run_restore(context: Context) -> int:
         )
     choice = _TopologyChoice(context)
     stop_old = partial(_old_cluster_stopped, context) if arguments.replace else None
-    try:
-        lines = restore.into_local_cluster(
-            arguments.file,
-            context.topology,
-            state,
-            stop_old=stop_old,
-            choose=choice.choose,
-            record=choice.record,
-        )
-        choice.record(state.root)
-    except restore.ClusterExists as error:
-        raise archive.BackupError(context.for_this_cluster(str(error))) from None
-    print(choice.context.for_this_cluster("\n".join(lines)), *choice.notes, sep="\n")
+    lines = restore.into_local_cluster(
+        arguments.file,
+        context.topology,
+        state,
+        stop_old=stop_old,
+        choose=choice.choose,
+        record=choice.record,
+    )
+    choice.record(state.root)
+    print(*lines, *choice.notes, sep="\n")
     return 0
 
 
@@ -207,5 +204,5 @@ def restore_on_machines(context: Context) -> int:
     run = Up(context.topology, context.state, Reporter())
     lines = machines.restore_on_machines(run, context.arguments.file)
     record()
-    print(context.for_this_cluster("\n".join(lines)))
+    print(*lines, sep="\n")
     return 0

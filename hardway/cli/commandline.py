@@ -230,10 +230,12 @@ class Line:
             and not self.operands
             and not {"-h", "--help"} & {*self.options}
         ):
+            from deploy.advice import Cluster, hardway  # the help starts faster without it
+
             verb = self.path[0]
-            self.parser.error(
-                f"specify a host and a unit; `hardway {SYNONYMS[verb]}` {verb}s the whole cluster"
-            )
+            given = Cluster(tuple(itertools.chain(*self.shared.items())))
+            whole = hardway(SYNONYMS[verb], on=given)
+            self.parser.error(f"specify a host and a unit; `{whole}` {verb}s the whole cluster")
 
 
 def parse(main: argparse.ArgumentParser, words: Sequence[str]) -> argparse.Namespace:

@@ -7,6 +7,7 @@ from dataclasses import asdict
 
 from deploy.access.kubeconfig import advice as merge_advice
 from deploy.access.kubeconfig import merge, standalone
+from deploy.advice import hardway
 from deploy.plan import losses
 from hardway.cli import output
 from hardway.cli.context import Context
@@ -38,7 +39,7 @@ def kubeconfig(context: Context) -> int:
     if wants_path:
         print(state.exported_kubeconfig)  # also before `up`, for `export KUBECONFIG=$(hardway kubeconfig)`
     if not (state.exported_kubeconfig if wants_path else state.kubeconfig).exists():
-        raise ValueError("kubeconfig: the cluster has no kubeconfig yet; run `hardway up` first")
+        raise ValueError(f"kubeconfig: the cluster has no kubeconfig yet; run `{hardway('up')}` first")
     if arguments.internal and context.topology.is_bare:
         raise ValueError(
             "kubeconfig --internal: not supported for bare hosts, which have their own kubeconfigs"

@@ -6,6 +6,7 @@ import argparse
 import contextlib
 from collections.abc import Iterator
 
+from deploy.advice import hardway
 from deploy.bringup.plan import Plan
 from hardway.cli import hosts
 from hardway.cli.context import Context
@@ -53,8 +54,8 @@ def _locked_plan(context: Context) -> Iterator[Plan]:
 def _restart_installed(context: Context) -> int:
     if context.arguments.watch or not context.arguments.host:
         raise ValueError(
-            "restart: machines have their own copy of the code, which only `hardway up` updates; specify a "
-            "host and a unit, and omit --watch"
+            f"restart: machines have their own copy of the code, which only `{hardway('up')}` updates; "
+            "specify a host and a unit, and omit --watch"
         )
     host, unit = hosts.named_unit(context)
     host.restart_unit(unit, hosts.signal_number(context.arguments.signal))

@@ -21,6 +21,7 @@ from pathlib import Path
 from componentbase import failures, interrupts, pipes, portable, version
 from deploy import UMASK, ExpectedError
 from deploy.access.host import HOST_ERRORS
+from deploy.advice import hardway
 from deploy.bringup import privileges, settlement
 from deploy.bringup.clusters import NoCluster
 from deploy.hosts import started
@@ -120,7 +121,7 @@ def _settled(command: Command, context: Context) -> Context:
     if topology.on_machines:
         return context
     if not command.any_version:
-        started.refuse_other_version(state, "hardway bare" if topology.is_bare else "hardway")
+        started.refuse_other_version(state, hardway("bare") if topology.is_bare else "hardway")
     if topology.is_bare:
         return context
     topology, notes, why_no_egress = settlement.settle(topology, state)
@@ -155,7 +156,7 @@ def _explained(error: Exception) -> str | None:
     A missing certificate means that there is no cluster yet, because `hardway up` creates the certificates.
     """
     if isinstance(error, FileNotFoundError) and Path(str(error.filename)).parent.name == "pki":
-        return "there is no cluster yet; run `hardway up` to create it"
+        return f"there is no cluster yet; run `{hardway('up')}` to create it"
     if isinstance(error, PermissionError) and error.filename and os.geteuid() != 0:
         return f"{error.filename}: permission denied; run the command with sudo"
     return failures.explain(error, EXPECTED)

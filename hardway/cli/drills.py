@@ -13,6 +13,7 @@ from typing import Any
 
 from apimachinery.columns import table
 from deploy import ROOT
+from deploy.advice import hardway
 from hardway.cli import confirmation, output
 from hardway.cli.context import Context
 from hardway.drills import catalogue, engine, needs
@@ -22,14 +23,6 @@ from hardway.drills.schema import LEVELS, Drill, DrillError
 
 WIDTH = 100
 WAIT_TIMEOUT = 15  # seconds
-ADVICE = """
-To look:  export KUBECONFIG=$(hardway kubeconfig), then kubectl
-          hardway why KIND/NAME{scope}
-          hardway status
-          hardway shell HOST
-To go on: hardway drill check   (or hint, solve, reset)
-
-`reset` deletes the namespace {namespace} and everything in it."""
 
 
 def options(parser: argparse.ArgumentParser) -> None:
@@ -66,9 +59,9 @@ def options(parser: argparse.ArgumentParser) -> None:
     actions.add_parser("reset", help="stop the drill, and make the cluster healthy")
 
 
-def _say(context: Context, text: str, indent: str = "") -> None:
+def _say(text: str, indent: str = "") -> None:
     """Print text with line wrapping. A command in backticks stays on one line, so that it can be copied."""
-    for line in context.for_this_cluster(text).splitlines():
+    for line in text.splitlines():
         glued = re.sub(r"`[^`]*`", lambda match: match[0].replace(" ", "\0"), line)
         lines = textwrap.wrap(glued, WIDTH, break_long_words=False, break_on_hyphens=False)
         print(textwrap.indent("\n".join(lines), indent).replace("\0", " "), flush=True)
@@ -83,9 +76,11 @@ def _running(context: Context, *, whole: bool = True) -> tuple[Current, engine.R
     records = Records(context.state)
     current = records.current()
     if current is None:
-        raise DrillError("no drill is running; run `hardway drill start NAME` to start one")
+        raise DrillError(f"no drill is running; run `{hardway('drill start NAME')}` to start one")
     if whole and not current.is_planted:
-        raise DrillError("the drill did not start or stop completely; run `hardway drill reset` to stop it")
+        raise DrillError(
+            f"the drill did not start or stop completely; run `{hardway('drill reset')}` to stop it"
+        )
     executor = Executor(context.topology, context.state, current.namespace, current.worker)
     return current, engine.Run(executor, records.drill(current), _announce_experiment)
 
@@ -136,9 +131,9 @@ def _list(context: Context) -> int:
     done = sum(entry["progress"] == REPAIRED for entry in entries)
     runs = Records(context.state).current() is not None
     advice = (
-        "A drill is running: see `hardway drill show`"
+        f"A drill is running: see `{hardway('drill show')}`"
         if runs
-        else "Start one with `hardway drill start NAME`"
+        else f"Start one with `{hardway('drill start NAME')}`"
     )
     lines.append(context.for_this_cluster(f"You have repaired {done} of {len(entries)}. {advice}."))
     output.show(context.arguments, "\n".join(lines), entries)
@@ -152,14 +147,14 @@ def _pick_random(context: Context) -> Drill:
     """Pick a random drill that can run on this cluster, from those where the user has made least progress."""
     fitting = [each for each in _drills_at_level(context) if not needs.unmet(each.needs, context.topology)]
     if not (fitting := [each for each in fitting if context.arguments.yes or not each.asks]):
-        raise DrillError("none of these drills can run on this cluster; `hardway drill list` shows why")
+        raise DrillError(f"none of these drills can run on this cluster; `{hardway('drill list')}` shows why")
     progress = Records(context.state).progress()
     ranks = [RESULTS.index(progress.get(each.name, {"result": NEW})["result"]) for each in fitting]
     return random.choice([each for each, rank in zip(fitting, ranks, strict=True) if rank == min(ranks)])
 
 
 def _ask(context: Context, risk: str) -> None:
-    _say(context, f"This drill may lose your objects. {risk}")
+    _say(f"This drill may lose your objects. {risk}")
     confirmation.require(context.arguments, "Continue?", "nothing was changed")
 
 
@@ -170,7 +165,8 @@ def _start(context: Context) -> int:
     if last := records.current():
         if last.is_planted and last.result == TRIED:
             raise DrillError(
-                "another drill is running; repair the cluster, or stop the drill with `hardway drill reset`"
+                f"another drill is running; repair the cluster, or stop the drill with "
+                f"`{hardway('drill reset')}`"
             )
         _heal(context)
     run, risk = engine.prepare(context.topology, context.state, drill)
@@ -184,7 +180,7 @@ def _start(context: Context) -> int:
         run.await_symptom()
     except DrillError as error:
         raise DrillError(
-            f"{error}\nThe drill did not start completely; run `hardway drill reset` to stop it"
+            f"{error}\nThe drill did not start completely; run `{hardway('drill reset')}` to stop it"
         ) from None
     current.is_planted = True
     records.save(current)
@@ -196,9 +192,17 @@ def _show(context: Context) -> int:
     drill = run.drill
     name = "A secret drill" if current.is_secret else drill.name
     print(f"{name}, level {drill.level} ({LEVELS[drill.level]})\n")
-    _say(context, run.executor.fill(drill.symptom), "  ")
-    scope = f" -n {current.namespace}" if re.search(r"\$\{?NS\b", drill.symptom) else ""
-    print(context.for_this_cluster(ADVICE.format(namespace=current.namespace, scope=scope)))
+    _say(run.executor.prose(drill.symptom), "  ")
+    scope = ["-n", current.namespace] if re.search(r"\$\{?NS\b", drill.symptom) else []
+    print(
+        f"\nTo look:  export KUBECONFIG=$({hardway('kubeconfig')}), then kubectl",
+        f"          {hardway('why KIND/NAME', *scope)}",
+        f"          {hardway('status')}",
+        f"          {hardway('shell HOST')}",
+        f"To go on: {hardway('drill check')}   (or hint, solve, reset)",
+        f"\n`reset` deletes the namespace {current.namespace} and everything in it.",
+        sep="\n",
+    )
     return 0
 
 
@@ -241,9 +245,9 @@ def _hint(context: Context) -> int:
         hints = run.drill.hints
         current.hints = min(current.hints + 1, len(hints))
     for number, hint in enumerate(hints[: current.hints], 1):
-        _say(context, f"Hint {number} of {len(hints)}: {run.executor.fill(hint)}")
+        _say(f"Hint {number} of {len(hints)}: {run.executor.prose(hint)}")
     if current.hints == len(hints):
-        _say(context, "That was the last hint. `hardway drill solve` repairs the cluster.")
+        _say(f"That was the last hint. `{hardway('drill solve')}` repairs the cluster.")
     return 0
 
 
@@ -254,14 +258,14 @@ def _print_result(result: engine.CheckResult) -> None:
         print(f"FAIL  {result.unmet}", *([f"      {result.output}"] if result.output else []), sep="\n")
 
 
-def _conclude(context: Context, current: Current, run: engine.Run) -> None:
+def _conclude(current: Current, run: engine.Run) -> None:
     for demand in run.drill.unchecked:
-        _say(context, f"Not checked: {run.executor.fill(demand)}")
+        _say(f"Not checked: {run.executor.prose(demand)}")
     print(f"\nThe drill {current.name} is repaired. The cause:\n")
-    _say(context, run.executor.fill(run.drill.cause), "  ")
+    _say(run.executor.prose(run.drill.cause), "  ")
     if code := run.drill.code:
         print(f"\nThe relevant code: {ROOT / code if (ROOT / code).exists() else code}")
-    _say(context, "\n`hardway drill reset` or the next `start` will clean up.")
+    _say(f"\n`{hardway('drill reset')}` or the next `start` will clean up.")
 
 
 def _check(context: Context) -> int:
@@ -282,9 +286,9 @@ def _check(context: Context) -> int:
             current.result = REPAIRED
     _print_result(result)
     if result.unmet:
-        _say(context, "\nThe cluster is not repaired. Run `hardway drill hint` for a hint.")
+        _say(f"\nThe cluster is not repaired. Run `{hardway('drill hint')}` for a hint.")
         return 1
-    _conclude(context, current, run)
+    _conclude(current, run)
     return 0
 
 
@@ -298,7 +302,9 @@ def _repair(run: engine.Run) -> None:
 
 
 def _solve(context: Context) -> int:
-    again = "Your own changes may conflict with it. Run `hardway drill reset` and `start`, then try again"
+    again = (
+        f"Your own changes may conflict with it. Run `{hardway('drill reset')}` and `start`, then try again"
+    )
     with _changing(context) as (current, run):
         if (result := run.evaluate()).unmet:
             current.result = SHOWN if current.result == TRIED else current.result
@@ -314,7 +320,7 @@ def _solve(context: Context) -> int:
     _print_result(result)
     if result.unmet:
         raise DrillError(f"the repair did not work. {again}")
-    _conclude(context, current, run)
+    _conclude(current, run)
     return 0
 
 
@@ -330,7 +336,4 @@ ACTIONS: Mapping[str, Callable[[Context], int]] = {
 
 
 def drill(context: Context) -> int:
-    try:
-        return ACTIONS[context.arguments.action](context)
-    except DrillError as error:
-        raise DrillError(context.for_this_cluster(str(error))) from None
+    return ACTIONS[context.arguments.action](context)

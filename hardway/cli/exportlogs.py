@@ -13,6 +13,7 @@ from pathlib import Path
 from apimachinery import objects as o
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.host import HOST_ERRORS
+from deploy.advice import hardway
 from deploy.machines import plan, ssh
 from deploy.machines.ssh import each
 from deploy.system import invoker, scratch
@@ -41,7 +42,7 @@ def export_logs(context: Context) -> int:
     """
     topology, state = context.topology, context.state
     if not state.kubeconfig.exists() and not (state.root / "hosts").exists():
-        raise ValueError("there is no cluster yet; run `hardway up` to create it")
+        raise ValueError(f"there is no cluster yet; run `{hardway('up')}` to create it")
     target = context.arguments.folder or Path(logs.default_name(topology.name))
     if os.path.lexists(target) and any(target.iterdir()):
         raise ValueError(f"export-logs: {target} is not empty; specify a new or empty folder")

@@ -7,6 +7,7 @@ import os
 from pathlib import Path
 
 from apimachinery.columns import table
+from deploy.advice import hardway
 from deploy.system import statedir
 from hardway.cli import output
 from hardway.status import listing
@@ -16,7 +17,9 @@ from hardway.status.versions import versions
 def list_clusters(arguments: argparse.Namespace) -> int:
     named = arguments.state or os.environ.get("HARDWAY_STATE")
     rows = listing.rows([*([Path(named)] if named else []), *statedir.known()])
-    text = table(listing.HEADER, rows) if rows else "there is no cluster; run `hardway up` to create one"
+    text = (
+        table(listing.HEADER, rows) if rows else f"there is no cluster; run `{hardway('up')}` to create one"
+    )
     output.show(arguments, text, output.records(listing.HEADER, rows))
     return 0
 

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 
 from apimachinery.columns import table
 from deploy.access.api import APIError, Unreachable
+from deploy.advice import hardway
 from deploy.hostkinds import ImageReceivers, image_receivers
 from deploy.images import cleanup, folder, stored, usage
 from deploy.images.errors import LoadError
@@ -60,7 +61,7 @@ def load_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--yes", action="store_true", help="with --prune: do not ask for confirmation")
     output.options(parser)
     parser.set_defaults(refuse=parser.error)
-    plain = parser.add_argument_group("an image from a plain folder", f"hardway load ./site {folder.EXAMPLE}")
+    plain = parser.add_argument_group("an image from a plain folder", hardway("load ./site", folder.EXAMPLE))
     plain.add_argument(
         "--base",
         metavar="NAME",
@@ -92,7 +93,7 @@ def load(context: Context) -> int:
         code = loader.run_command(context.arguments, any_tag=context.topology.substitute_any_tag)
     action = "removes the copies" if context.arguments.action else "loads the images"
     for absent in () if only and only <= {node.host for node in nodes.reached} else nodes.absent:
-        print(absent, f"`{nodes.start_command}` {action} there")
+        print(absent, f"`{hardway('up')}` {action} there")
     return code
 
 

@@ -14,6 +14,7 @@ from controllers.ingress.loadbalancers import NAMESPACE
 from controllers.ingress.model import Ref
 from controllers.ingress.plan import Plan, compute_plan
 from deploy.access.api import Api, APIError, Unreachable, unless_gone
+from deploy.advice import hardway
 from deploy.gateway import urls
 from deploy.gateway.services import ON_LOCALHOST, Row
 from deploy.gateway.urls import NotReachable
@@ -122,7 +123,7 @@ def find(api: Api, state: State, text: str) -> Way | None:
                 problem = "none of its rules is served" if cache.get(*wanted) else "it does not exist"
                 raise NotReachable(_refusal(wanted, problem))
             if (rows := host_port_rows(cache)) and not place.balancer.on_nodes:
-                command = f"hardway open {NAMESPACE}/{place.balancer.service}"
+                command = hardway("open", f"{NAMESPACE}/{place.balancer.service}")
                 raise NotReachable(
                     f"{place.balancer.serves} is exposed only on node ports: `{command}` opens one"
                 )
@@ -141,4 +142,7 @@ def find(api: Api, state: State, text: str) -> Way | None:
 
 def _refusal(ref: Ref, problem: str) -> str:
     namespace, name = o.split_key(ref.key)
-    return f"{ref}: {problem}; `hardway why {ref.kind.lower()}/{name} -n {namespace}` may show the cause"
+    return (
+        f"{ref}: {problem}; `{hardway('why', f'{ref.kind.lower()}/{name}', '-n', namespace)}` may show the "
+        f"cause"
+    )

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from componentbase.log import one_line
 from deploy.access.host import ClusterHost
 from deploy.access.logs import LogFiles
+from deploy.advice import hardway
 from deploy.plan.units import TRACE_COLLECTOR
 from deploy.systemd import OUR_NAMES
 from hardway.cli import hosts, namespaces, output
@@ -80,7 +81,7 @@ def merged(context: Context) -> int:
     _check(arguments)
     chosen = _chosen_logs(context)
     if not context.state.root.exists():
-        raise ValueError("there is no cluster yet; run `hardway up` to create it")
+        raise ValueError(f"there is no cluster yet; run `{hardway('up')}` to create it")
     wanted = _filter(arguments.object, arguments.namespace or "") if arguments.object else None
     reader = mergedlogs.MergedLogs(chosen, wanted, output.warn)
     width = max(len(f"{logs.host}/{unit}") for logs in chosen for unit in logs.paths)

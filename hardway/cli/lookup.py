@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from deploy import advice, topology
+from deploy.advice import hardway
 from deploy.bare import installed, layout
 from deploy.bringup import applied, clusters, privileges, selection
 from deploy.bringup.selection import Selection
@@ -122,7 +123,7 @@ def _bare_hosts(command: Command, state: State) -> tuple[Topology, State]:
     if command.needs_api and not state.kubeconfig.exists():
         raise ValueError(
             f"{command.name}: the bare hosts have no cluster yet, since {layout.SERVER.name} has neither "
-            f"{' nor '.join(installed.ADMIN_FILES)}. `hardway bare up --kubeadm` builds one"
+            f"{' nor '.join(installed.ADMIN_FILES)}. `{hardway('bare up --kubeadm')}` builds one"
         )
     return installed.topology(state), state
 

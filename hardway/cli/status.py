@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from http import HTTPStatus
 
 from deploy.access.api import Api, APIError, Unreachable
+from deploy.advice import hardway
 from deploy.bringup import diagnostics, pressure
 from hardway.cli import output
 from hardway.cli.context import Context
@@ -48,7 +49,7 @@ def explained_api(context: Context) -> Iterator[Api]:
                 raise
             lines = [line for each in looker.api_problems()[:MAX_CAUSES] for line in (f"{each}.", each.fix)]
             verb = "fails" if isinstance(error, APIError) else "does not respond"
-            cause = f"Cause: {lines[0]}" if lines else "`hardway status` shows what is down."
+            cause = f"Cause: {lines[0]}" if lines else f"`{hardway('status')}` shows what is down."
             first = f"the API {verb} ({str(error).rstrip(': ')}). {cause}"
             raise Unreachable("\n".join(filter(None, [first, *lines[1:], *machine_notes(context)]))) from None
 

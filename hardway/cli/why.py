@@ -14,6 +14,7 @@ from componentbase.tracing.objects import last_write
 from deploy.access.api import Unreachable
 from deploy.access.host import HOST_ERRORS
 from deploy.addons import leftout
+from deploy.advice import KIND_CLOUD_PROVIDER, selected
 from deploy.images import digests
 from deploy.inventory import unshared
 from deploy.systemd import OUR_NAMES
@@ -216,11 +217,13 @@ def _left_out(context: Context, explanation: Explanation) -> list[str]:
         contextlib.suppress(Unreachable),
     ):
         found = leftout.find(context.topology, context.state, api, tuple(parts))
-        return [
-            f"The cluster has no {each.title} (`{each.cause}`), so {each.effect}."
-            for each in found
-            if not each.replaced
-        ]
+        missing = [each for each in found if not each.replaced]
+        notes = [f"The cluster has no {each.title} (`{each.cause}`), so {each.effect}." for each in missing]
+        is_advised = any(KIND_CLOUD_PROVIDER in step.advice for step in explanation.chain)
+        lacks_provider = any(each.key in (leftout.BALANCERS, leftout.INGRESS) for each in missing)
+        if lacks_provider and not is_advised and selected().made_by == "kind":
+            notes.append(KIND_CLOUD_PROVIDER)
+        return notes
     return []
 
 

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from deploy.access.goals import Reporter
+from deploy.advice import Cluster, hardway
 from deploy.bringup import applied, imagegoals
 from deploy.bringup.plan import Plan
 from deploy.bringup.start import UpError
@@ -98,7 +99,7 @@ def _refuse_taken_address(topology: Topology, state: State) -> None:
         return
     for other in started.clusters():
         if other.root != state.root and started.api_address(other.run) == address:
-            stop = shlex.join(["hardway", "--state", str(other.root), "down"])
+            stop = hardway("down", on=Cluster(("--state", str(other.root))))
             raise ValueError(
                 f"lab: another cluster is using {address}. `{stop}` stops it, and keeps its data"
             )

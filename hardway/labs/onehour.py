@@ -8,7 +8,6 @@ from __future__ import annotations
 import argparse
 import contextlib
 import os
-import shlex
 import shutil
 import sys
 import tempfile
@@ -18,6 +17,8 @@ from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
+from deploy import advice
+from deploy.advice import hardway
 from deploy.bringup import applied, down, privileges
 from deploy.plan.state import INIT_SOCKET, State
 from deploy.system import statedir
@@ -54,6 +55,8 @@ def command(arguments: argparse.Namespace) -> int:
         return run(lab, arguments.patience)
     _become_root()
     state = state_for(arguments.state)
+    is_usual = state.root == statedir.state(solo.CLUSTER).resolve()
+    advice.select(statedir.for_advice(state, () if is_usual else None))  # `lab 00` implies its name
     return check(state, lab, arguments.patience) if arguments.action == "check" else begin(state, lab)
 
 
@@ -105,12 +108,15 @@ def begin(state: State, lab: Lab) -> int:
     enter = ["--state", str(state.root), "shell", solo.NAME]
     if sys.stdin.isatty():
         _become_a_shell(enter)
-    print(f"`{shlex.join(['hardway', *enter])}` opens a terminal on its host.")
+    shell = hardway("shell", solo.NAME, on=statedir.for_advice(state, enter[:2]))
+    print(f"`{shell}` opens a terminal on its host.")
     return 0
 
 
 def _become_a_shell(enter: Sequence[str]) -> NoReturn:
-    print(f"You are now on the host {solo.NAME}. `exit` leaves it, and `hardway lab 00` brings you back.")
+    print(
+        f"You are now on the host {solo.NAME}. `exit` leaves it, and `{hardway('lab 00')}` brings you back."
+    )
     sys.stdout.flush()
     privileges.give_back()
     variables = {name: value for name, value in os.environ.items() if name != "HARDWAY_TOPOLOGY"}
@@ -267,7 +273,7 @@ def check(state: State, lab: Lab, patience: float = 1.0) -> int:
     """Check the reader's progress in lab 00, print the result, and return the exit code."""
     plan = solo.plan_of(state)
     if not plan.control(solo.HOST).is_up():
-        down = Problem(f"the host {solo.NAME} is not up", "`hardway lab 00` starts it")
+        down = Problem(f"the host {solo.NAME} is not up", f"`{hardway('lab 00')}` starts it")
         return report(lab, Verdict(marks.step_at(lab, lab.commands[0].line), [down]).lines())
     with contextlib.closing(Terminal(state)) as terminal:
         examine = partial(commands.examine, terminal, host=solo.NAME)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from deploy.advice import kubectl
 from hardway.why import components as by
 from hardway.why import daemons, general, references, statuses, webhooks
 from hardway.why.chain import Chain, Step
@@ -44,7 +45,7 @@ def signing_request(cluster: ClusterState, obj: Object) -> Chain:
     if o.status(obj).get("certificate"):
         return []
     if not statuses.conditions(obj):
-        advice = f"`kubectl certificate approve {o.name(obj)}` approves the request."
+        advice = f"`{kubectl('certificate approve', o.name(obj))}` approves the request."
         return [Step(obj, "It has not been approved", by.SIGNING, advice=advice)]
     title = f"It is waiting for its signer {o.spec(obj).get('signerName')}"
     return general.anything(cluster, obj) or daemons.awaited(cluster, obj, title, by.SIGNING)

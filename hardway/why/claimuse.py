@@ -14,6 +14,7 @@ from apimachinery import objects as o
 from apimachinery import quantity, selectors
 from apimachinery.defaultclasses import default_class
 from apimachinery.objects import Object
+from deploy.advice import kubectl
 from hardway.why.chain import listed
 from hardway.why.clusterstate import ClusterState
 from kubeclient import resources as r
@@ -104,7 +105,8 @@ def fits(claim: Object, volume: Object) -> bool:
 
 
 def free_command(volume: Object) -> str:
-    return f"""`kubectl patch pv {o.name(volume)} -p '{{"spec":{{"claimRef":null}}}}'`"""
+    patch = '{"spec":{"claimRef":null}}'
+    return f"`{kubectl('patch pv', o.name(volume), '-p', patch)}`"
 
 
 def released(cluster: ClusterState, claim: Object) -> Remark | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from apimachinery import objects as o
 from apimachinery import resourceclaims
 from apimachinery.objects import Object
+from deploy.advice import kubectl
 from hardway.why import components as by
 from hardway.why import daemons
 from hardway.why.chain import Chain, Step, count
@@ -128,7 +129,7 @@ def _shortage(cluster: ClusterState, obj: Object) -> Chain:
     if holders:
         words += f" See {', '.join(sorted(set(holders))[:MAX_NAMED])}."
     advice = (
-        "Compare counts, selectors and constraints with `kubectl get resourceslices -o yaml`. "
+        f"Compare counts, selectors and constraints with `{kubectl('get resourceslices -o yaml')}`. "
         "Pods are never preempted to free their devices."
     )
     return [Step(obj, "No node has enough free devices that match the request", by.DEVICES, words, advice)]

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from deploy.advice import hardway
 from hardway.why import containers
 from hardway.why.chain import Chain, Ref, count, listed, shorten
 from hardway.why.clusterstate import ClusterState, said, seen_at
@@ -53,7 +54,7 @@ def note_warnings(cluster: ClusterState, objects: Sequence[Object], chain: Chain
         else:
             others[str(event.get("reason"))] = None
     if others:
-        cluster.note(f"There are older warnings, which `hardway story` shows: {listed(others)}.")
+        cluster.note(f"There are older warnings, which `{hardway('story')}` shows: {listed(others)}.")
 
 
 def _is_over(event: Object, obj: Object, subject: Object) -> bool:

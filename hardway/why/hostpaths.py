@@ -6,9 +6,18 @@ import json
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from deploy.advice import hardway, selected
 from hardway.why import claimuse
 from hardway.why.clusterstate import ClusterState
 from kubeclient.resources import PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
+
+
+def _how_to_share(folder: str) -> str:
+    if selected().made_by == "kind":
+        mount = f"extraMounts: [{{hostPath: {folder}, containerPath: {folder}}}]"
+        return f"add `{mount}` to the node in kind's configuration, and create the cluster again"
+    restart = f"`{hardway('down')}` and `{hardway('up')}`"
+    return f"add `shares: [{{folder: {folder}}}]` to the topology, and run {restart}"
 
 
 def advice(cluster: ClusterState, pod: Object) -> dict[str, str]:
@@ -17,8 +26,7 @@ def advice(cluster: ClusterState, pod: Object) -> dict[str, str]:
     folders = {path: cluster.folder_to_share(node, path) for path in _paths(cluster, pod)} if node else {}
     return {
         path: f"{path} exists on your machine, but the node {node} has its own files. To use your machine's, "
-        f"add `shares: [{{folder: {json.dumps(folder, ensure_ascii=False)}}}]` to the topology, and run "
-        "`hardway down` and `hardway up`."
+        f"{_how_to_share(json.dumps(folder, ensure_ascii=False))}."
         for path, folder in folders.items()
         if folder
     }

@@ -14,6 +14,7 @@ from apimachinery import selectors
 from apimachinery.api import Pod, Service
 from apimachinery.objects import Object
 from deploy.access.api import Api, APIError, Unreachable
+from deploy.advice import hardway
 from deploy.bringup.finding import Finding, Topic
 from deploy.hosts.inspection import NOT_TRIED, OK, REFUSED
 from deploy.topology import ROUTER
@@ -288,7 +289,7 @@ def _conclude(explanation: Explanation, findings: Iterable[Finding], seen: Obser
 
 
 def _see_status(finding: Finding) -> str:
-    return f"{title_of(finding)}; see `hardway status`."
+    return f"{title_of(finding)}; see `{hardway('status')}`."
 
 
 # -- nodes ---------------------------------------------------------------------------------------------------
@@ -351,7 +352,10 @@ def _behind_silent_node(cluster: _Cluster, explanation: Explanation, names: Sequ
     if not (direct and has_all_ports and all(each.outcome(seen) == OK for each in direct)):
         return _find_host_cause(cluster.inspector, cluster.api, explanation)
     last = explanation.chain[-1]
-    note = f"It may soon lose its pods on {o.name(last.obj)}; see `hardway why node/{o.name(last.obj)}`."
+    note = (
+        f"It may soon lose its pods on {o.name(last.obj)}; see "
+        f"`{hardway('why', f'node/{o.name(last.obj)}')}`."
+    )
     return replace(tried, notes=[*tried.notes, note])
 
 

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from deploy.advice import hardway
 from hardway.why import components as by
 from hardway.why import messages
 from hardway.why.chain import Step, listed
@@ -19,7 +20,6 @@ from ociimage.errors import BadImage
 
 REASONS = {"ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull", "ImageInspectError"}
 LOGIN_TYPES = ("kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg")
-LOAD = "`hardway load IMAGE` copies an image from this machine to the nodes."
 UNREACHABLE = re.compile(r"dial (tcp|udp)|lookup \S+|no such host|i/o timeout|unreachable|name resolution")
 # In a cluster without egress, nodes have no name server configured, so their DNS queries go to localhost.
 NO_NAME_SERVER = re.compile(r"on (\[::1\]|127\.0\.0\.1):53")
@@ -34,6 +34,10 @@ ADVICE = (
     ("no space left", "The node's disk is full."),
     ("not found|manifest unknown|NotFound", "The registry has no such image. Check the name and the tag."),
 )  # fmt: skip
+
+
+def _load() -> str:
+    return f"`{hardway('load IMAGE')}` copies an image from this machine to the nodes."
 
 
 def unavailable(cluster: ClusterState, container: Container, waiting: Object) -> Step:
@@ -84,9 +88,8 @@ def _advice(
     tags = [name for name in present if name.startswith(f"{wanted.name}:") and name != str(wanted)]
     other_tags = f" The node has {listed(map(_short, tags))}." if tags else ""
     if reason == "ErrImageNeverPull":
-        return (
-            f"The image is not on the node, and `imagePullPolicy: Never` forbids a pull. {LOAD}{other_tags}"
-        )
+        cause = "The image is not on the node, and `imagePullPolicy: Never` forbids a pull."
+        return f"{cause} {_load()}{other_tags}"
     if DENIED.search(words):
         return _denied(cluster, container.pod, wanted)
     if str(wanted) in present and container.spec.get("imagePullPolicy") == "Always":
@@ -104,7 +107,7 @@ def _unreachable(cluster: ClusterState, wanted: reference.Reference, present: li
     if not _is_outside(wanted):
         return (
             f"The node cannot reach {wanted.registry}. The node pulls the image, so `localhost` is the node "
-            f"itself, and the names of Services do not resolve. {LOAD}"
+            f"itself, and the names of Services do not resolve. {_load()}"
         )
     usable = [name for name in present if "@" not in name and not name.startswith(ownimages.REGISTRY)]
     works = [f"the node's images ({listed(map(_short, usable), 8)})"] if usable else []
@@ -115,7 +118,9 @@ def _unreachable(cluster: ClusterState, wanted: reference.Reference, present: li
     has_version = bool(substitutes.own_name(str(wanted)) and substitutes.VERSION.search(wanted.tag))
     if cluster.reach.substitutes and (tags is None or is_wrong_tag or has_version):
         works += [f"nginx, busybox, busybox:{substitutes.BUSYBOX_TAG} and {ownimages.REGISTRY}/toolbox"]
-    advice = f"The node cannot reach {wanted.registry}. Check that name, and `egress` in `hardway doctor`."
+    advice = (
+        f"The node cannot reach {wanted.registry}. Check that name, and `egress` in `{hardway('doctor')}`."
+    )
     if _is_offline(cluster, words):
         advice = "This cluster has no egress."
     if is_wrong_tag and wanted.tag:
@@ -127,7 +132,7 @@ def _unreachable(cluster: ClusterState, wanted: reference.Reference, present: li
         )
     if works:
         advice += f" These images work offline: {', '.join(works)}."
-    return f"{advice} {LOAD}"
+    return f"{advice} {_load()}"
 
 
 def _short(name: str) -> str:

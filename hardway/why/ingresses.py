@@ -8,6 +8,7 @@ from urllib.parse import unquote
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from deploy.advice import KIND_CLOUD_PROVIDER, hardway, selected
 from hardway.why import components as by
 from hardway.why.chain import Chain, Step, listed
 from hardway.why.clusterstate import ClusterState, seen_at
@@ -59,6 +60,11 @@ ADVICE = {
     "NoMatchingParent": "Correct `sectionName` or `port` in the route's `parentRefs`.",
     "HostnameConflict": "Use distinct hostnames for listeners on one port, and for each kind of route.",
     "BackendNotFound": "Specify a Service that exists, and one of its ports (not a targetPort).",
+}
+# How to get the built-in controller in the clusters where `addons add` does not work.
+WITHOUT_ADDON = {
+    "kind": KIND_CLOUD_PROVIDER,
+    "bare": "On the hosts, /srv/downloads/kubeadm has a manifest for the built-in controller.",
 }
 
 
@@ -155,7 +161,8 @@ def _ingress_class(cluster: ClusterState, obj: Object) -> tuple[bool, Chain]:
     )
     advice = "Set `spec.ingressClassName` to a class that exists."
     if not classes:
-        advice = "Install an ingress controller. `hardway addons add 50-ingress` restores the built-in one."
+        restore = f"`{hardway('addons add 50-ingress')}` restores the built-in one."
+        advice = f"Install an ingress controller. {WITHOUT_ADDON.get(selected().made_by, restore)}"
     there = f"The classes are: {', '.join(map(o.name, classes)) or 'none'}."
     return False, [Step(obj, title, by.INGRESS_CLASSES, there, advice)]
 
@@ -351,7 +358,8 @@ def _backend_cause(cluster: ClusterState, obj: Object, names: Iterable[tuple[str
 def _proxy(cluster: ClusterState, obj: Object, serves: str) -> Chain:
     """Return the reason why Hardway's ingress proxy has no address for the object yet."""
     if cluster.lacks(PODTEMPLATES, SYSTEM, PROXY):
-        advice = "Run `hardway addons add 50-ingress` and `hardway up` to restore it."
+        restore = f"Run `{hardway('addons add 50-ingress')}` and `{hardway('up')}` to restore it."
+        advice = WITHOUT_ADDON.get(selected().made_by, restore)
         return [Step(obj, "The ingress add-on is not installed", by.INGRESS_START, advice=advice)]
     if cluster.lacks(DEPLOYMENTS, SYSTEM, PROXY):
         young = cluster.now - _changed_at(obj) < 30

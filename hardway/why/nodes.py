@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from deploy.advice import hardway, kubectl
 from hardway.why import budgets
 from hardway.why import components as by
 from hardway.why.chain import Chain, Step
@@ -59,7 +60,8 @@ def _silent(cluster: ClusterState, obj: Object, ready: Object) -> Chain:
     words = f"It renewed its lease last {silence:.0f} s ago." if overdue else ready.get("message", "")
     title = "Its kubelet is not running, or cannot use the API"
     advice = (
-        f"{_inspection_advice(o.name(obj), 'kubelet')} If the host does not respond, see `hardway status`."
+        f"{_inspection_advice(o.name(obj), 'kubelet')} If the host does not respond, see "
+        f"`{hardway('status')}`."
     )
     return [Step(obj, title, by.NODE_HEALTH, words, advice, silent=by.KUBELET)]
 
@@ -85,5 +87,6 @@ def _cordoned(cluster: ClusterState, obj: Object) -> Chain:
         return []
     if cluster.is_subject(obj) and (blocked := budgets.drain(cluster, obj)):
         return blocked
-    advice = f"When maintenance is finished, run `kubectl uncordon {o.name(obj)}` to allow new pods again."
+    uncordon = kubectl("uncordon", o.name(obj))
+    advice = f"When maintenance is finished, run `{uncordon}` to allow new pods again."
     return [Step(obj, "It is cordoned, so it does not accept new pods", by.CORDON, advice=advice)]

@@ -7,6 +7,7 @@ from dataclasses import replace
 from apimachinery import objects as o
 from apimachinery import publishing
 from apimachinery.objects import Object
+from deploy.advice import selected
 from hardway.why import components as by
 from hardway.why import (
     containers,
@@ -99,10 +100,10 @@ def port_conflict(cluster: ClusterState, obj: Object) -> Chain:
     for each in cluster.warnings(obj):
         is_conflict = each.get("reason") == publishing.CONFLICT and said([each]).startswith("Its host ")
         if is_conflict and cluster.age(each) < history.FRESH:
-            advice = (
-                "Stop the other program, which `ss -ltunp` shows, or change `listenPort` in the topology's "
-                "`hostPorts`."
-            )
+            setting = "`listenPort` in the topology's `hostPorts`"
+            if selected().made_by == "kind":
+                setting = "`hostPort` in kind's `extraPortMappings`, and create the cluster again"
+            advice = f"Stop the other program, which `ss -ltunp` shows, or change {setting}."
             title = "Its host port has a conflict on this machine"
             return [Step(obj, title, author(each), said([each]), advice)]
     return []

@@ -5,6 +5,7 @@ from __future__ import annotations
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from apimachinery.selectors import isolates
+from deploy.advice import hardway
 from hardway.why import components as by
 from hardway.why.chain import Chain, Step
 from hardway.why.clusterstate import ClusterState
@@ -32,7 +33,8 @@ def closed(cluster: ClusterState, pod: Object, port: Port) -> Chain:
 def note_isolation(cluster: ClusterState, pod: Object) -> None:
     if (found := isolating(cluster, pod, "Ingress")) and not _admits_all(found, "ingress", "from"):
         cluster.note(
-            f"NetworkPolicy {_names(found)} limits who may connect; `hardway trace FROM TO` tests a client."
+            f"NetworkPolicy {_names(found)} limits who may connect; `{hardway('trace FROM TO')}` tests a "
+            f"client."
         )
     if (found := isolating(cluster, pod, "Egress")) and not _admits_all(found, "egress", "to"):
         dns = "" if _opens(found, "egress", DNS) else ", and does not allow DNS (port 53/UDP)"

@@ -8,6 +8,7 @@ from dataclasses import replace
 from apimachinery import objects as o
 from apimachinery import podresources
 from apimachinery.objects import Object
+from deploy.advice import kubectl
 from hardway.why import components as by
 from hardway.why.chain import Chain, Ref, Step
 from hardway.why.clusterstate import ClusterState
@@ -73,7 +74,7 @@ def outdated(cluster: ClusterState, pod: Object, cause: Chain) -> Chain:
     unready = (each for each in cluster.children(found, PODS) if o.condition_status(each, "Ready") != "True")
     names = sorted({o.name(pod), *(o.name(each) for each in unready if _awaits_update(found, each))})
     advice = (
-        f"Run `kubectl delete pod {' '.join(names)} -n {o.namespace(pod)}`. "
+        f"Run `{kubectl('delete pod', *names, '-n', o.namespace(pod))}`. "
         "A replacement gets the new template, and keeps its claims."
     )
     return [Step(pod, title, by.STATEFUL_SET, words, advice)]

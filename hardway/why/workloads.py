@@ -7,6 +7,7 @@ import json
 from apimachinery import objects as o
 from apimachinery import selectors
 from apimachinery.objects import Object
+from deploy.advice import kubectl
 from hardway.why import components as by
 from hardway.why import daemons, evictions, placement, references, refusals, rollouts
 from hardway.why.chain import Chain, Step, count, listed, pairs
@@ -57,7 +58,7 @@ def deployment(cluster: ClusterState, obj: Object) -> Chain:
     if wanted == 0:
         return _scaled_to_zero(cluster, obj)
     if o.spec(obj).get("paused"):
-        advice = f"Run `kubectl rollout resume deployment/{o.name(obj)}` to continue."
+        advice = f"Run `{kubectl('rollout resume', f'deployment/{o.name(obj)}')}` to continue."
         if updated < wanted:
             return [Step(obj, "Its rollout is paused", by.DEPLOYMENT, advice=advice)]
         cluster.note(f"Deployment {o.name(obj)} is paused. {advice}")

@@ -237,7 +237,8 @@ def test_nothing_is_saved_into_a_foreign_folder_or_from_a_wrong_document(tmp_pat
 
 def test_a_name_without_a_cluster(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--state", str(tmp_path / "state"), "--name", "two", "status"]) == 1
-    assert "no cluster 'two' here; run `hardway --name two up` to create it" in capsys.readouterr().err
+    up = f"hardway --name two --state {tmp_path / 'state'} up"
+    assert f"no cluster 'two' here; run `{up}` to create it" in capsys.readouterr().err
 
 
 def admin(name: str) -> dict[str, Any]:
@@ -392,7 +393,7 @@ def test_a_context_with_old_certificates_is_named(
     said("kubeconfig", "--merge")
     assert "--merge" not in said("pki", "generate")
     (tmp_path / "state/pki/admin.pem").unlink()
-    assert "hardway-lab" in (advice := said("pki", "generate")) and "`hardway kubeconfig --merge`" in advice
+    assert "hardway-lab" in (advice := said("pki", "generate")) and "/state kubeconfig --merge`" in advice
     said("kubeconfig", "--merge")
     assert "--merge" not in said("pki", "generate")
 

@@ -27,7 +27,15 @@ from tests.support.ports import free_port
 
 SMALL = ("controller-0", "worker-0", "worker-1", "balancer")
 ONE_CONTROLLER = (*SMALL, "worker-2")
+SELECTION = re.compile(
+    r"(?<=[`\"' ]hardway)( --(name|topology|state) \S+)+(?= [a-z])|(?<=[` ]kubectl) --kubeconfig \S+"
+)
 LOG_LINE = re.compile(r"^[EW]\d{4} \d\d:\d\d:\d\d\.\d+ .*\n?", re.MULTILINE)
+
+
+def without_selection(text: str) -> str:
+    """Remove the options that select a cluster from the commands in a message."""
+    return SELECTION.sub("", text)
 
 
 class CommandFailed(AssertionError):
@@ -45,10 +53,10 @@ class Cluster:
         return self.state / "pki" / "admin.kubeconfig"
 
     def hardway(self, *arguments: str, timeout: float = 300, code: int | None = 0) -> str:
+        """Run a command. Its advice is returned as the manual shows it for the default cluster."""
         where = ["--topology", str(self.topology), "--state", str(self.state)]
-        return run(
-            [*self.front, sys.executable, "-m", "hardway", *where, *arguments], timeout=timeout, code=code
-        )
+        command = [*self.front, sys.executable, "-m", "hardway", *where, *arguments]
+        return without_selection(run(command, timeout=timeout, code=code))
 
     @contextlib.contextmanager
     def console(self, *options: str) -> Iterator[str]:

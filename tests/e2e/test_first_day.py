@@ -144,7 +144,7 @@ def go_on_tomorrow(machine: Machine) -> Session:
     assert "hardway lab env" in paste(terminal, ".venv/bin/hardway shell controller-0").output
     assert "hardway lab env" in paste(terminal, ".venv/bin/hardway lab hosts").output
     succeed(terminal, 'sudo -s\neval "$(.venv/bin/hardway lab env)"')
-    assert "hardway lab hosts" in paste(terminal, "hardway shell controller-0").output
+    assert "/labs lab hosts" in paste(terminal, "hardway shell controller-0").output
     succeed(terminal, f"hardway lab hosts\nretry hardway lab check {REBOOT_AFTER:02}")
     return terminal
 

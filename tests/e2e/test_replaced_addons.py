@@ -25,7 +25,7 @@ STORAGE = """\
 
 
 def replace(cluster: Cluster, addon: str, manifests: str, chart: Path) -> None:
-    remedy, text = f"`hardway addons remove {addon}`", f"---\n{manifests}"
+    remedy, text = f"`hardway --state {cluster.state.resolve()} addons remove {addon}`", f"---\n{manifests}"
     (chart / "templates").mkdir()
     (chart / "templates/all.yaml").write_text(text)
     (chart / "Chart.yaml").write_text("apiVersion: v2\nname: mine\nversion: 1.0.0\n")

@@ -11,6 +11,7 @@ from deploy.plan.state import State
 from deploy.system import debs
 from tests.bare import mistakes
 from tests.bare.hosts import Hosts
+from tests.e2e.cluster import without_selection
 from tests.released.version import Version
 from tests.support.needs import RELEASES
 
@@ -44,7 +45,8 @@ def test_a_reader_goes_on_with_all_files_data_and_snapshots(release: Version, tm
         identity = then.sh("node-0", f"touch {FILES}; {IDENTITY}")
 
         if not release.is_current:
-            assert "run `hardway bare down` and `hardway bare up`" in today.tool("status", code=1)
+            refusal = without_selection(today.tool("status", code=1))
+            assert "run `hardway bare down` and `hardway bare up`" in refusal
         today.must("down")
         today.must("up")
         # After an upgrade, the same script runs the new sources. Here those have another path.

@@ -68,4 +68,4 @@ def test_without_the_libraries_the_page_says_how_to_get_them(tmp_path: Path) -> 
 
 
 def test_the_add_on_names_the_folder_of_its_image() -> None:
-    assert f"--libraries={standard.BROWSER_LIBRARIES}]" in (ROOT / "deploy/addons/40-webui.yaml").read_text()
+    assert f"--libraries={standard.BROWSER_LIBRARIES}\n" in (ROOT / "deploy/addons/40-webui.yaml").read_text()

@@ -9,6 +9,7 @@ import sys
 
 from componentbase import pipes
 from deploy import ROOT
+from deploy.advice import hardway
 from deploy.system import sources
 from hardway import importpath
 from hardway.labs import text
@@ -95,7 +96,7 @@ def run(action: str, number: int) -> int:
         return 0
     if not workspace.has_begun(ROOT, exercise):
         raise ValueError(
-            f"lab check: you have not begun lab {lab.name} in {ROOT}. Run `hardway lab {lab.name}` first"
+            f"lab check: you have not begun lab {lab.name} in {ROOT}. Run `{hardway('lab', lab.name)}` first"
         )
     sources.drop_stale_bytecode(file for each in EXERCISES.values() for file in each.functions)
     print(f"Lab {lab.label}, in {ROOT}", flush=True)

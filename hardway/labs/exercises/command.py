@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 from typing import NoReturn
 
+from deploy.advice import hardway
 from deploy.system import invoker
 from hardway import importpath
 from hardway.labs.exercises import workspace
@@ -26,7 +27,7 @@ def check(exercise: Exercise, *, simulate: bool) -> NoReturn:
     root = _locate_as_learner()
     if not workspace.exists(root):
         raise OSError(
-            f"lab check: there is no copy for the exercises in {root}. Run `hardway lab {exercise.name}`"
+            f"lab check: there is no copy for the exercises in {root}. Run `{hardway('lab', exercise.name)}`"
         )
     _continue_in(root, "check" if simulate else "cases", exercise.lab)
 

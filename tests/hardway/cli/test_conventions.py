@@ -75,7 +75,7 @@ def test_help_has_groups(run: Run) -> None:
         ("worker remov w", "hardway worker: unknown command 'remov'; did you mean remove?"),
         ("pki xyz", "`hardway help pki` lists all commands"),
         ("start", "`hardway up` starts the whole cluster"),
-        ("stop --name two", "`hardway down` stops the whole cluster"),
+        ("stop --name two", "`hardway --name two down` stops the whole cluster"),
         ("up --wokers 2", "unrecognized arguments: --wokers 2; did you mean --workers?"),
         ("logs a b --lines", "argument --lines: expected one argument"),
         ("status -o xml", "invalid choice: 'xml'"),

@@ -49,7 +49,7 @@ def test_the_page_as_written(state: State) -> None:
 def test_the_commands_that_the_check_prints_bring_a_reader_back_after_a_reboot(state: State) -> None:
     on_the_host = [block for block in LAB.commands if block.where == solo.NAME]
     pause = next(at for at, block in enumerate(on_the_host) if "kubectl expose" in block.text)
-    assert "`hardway lab 00` starts it" in hardway(state, "lab", "check", "00", code=1)
+    assert " lab 00` starts it" in hardway(state, "lab", "check", "00", code=1)
     hardway(state, "lab", "00")
     type_blocks(state, on_the_host[:pause])
     assert 'Next step "6. kube-proxy' in hardway(state, "lab", "check", "00", code=1)

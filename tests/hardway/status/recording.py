@@ -37,6 +37,7 @@ LOAD_WARNINGS = ("machine", "disk")  # these depend on what else the test machin
 LOAD_NOTES = ("The machine may be the cause", "A warning about Pod", "There are older warnings")
 ADDED_NOTES = ("The image busybox:1.35 is a substitute",)
 VOLATILE_TEXT = (
+    (r"(?<=hardway)( --(name|topology|state) \S+)+(?= )|(?<=kubectl) --kubeconfig \S+", ""),
     (r"\d{4}-\d\d-\d\dT[\d:.]+Z", "<time>"),
     (r"(?<=--state )\S+?(?=[\s`])|(?<=--topology )\S+?(?=[\s`])", "<path>"),
     (r"(?<=127\.0\.0\.1:)\d{5}\b|(?<=localhost:)\d+", "<port>"),
