@@ -10,6 +10,7 @@ from apimachinery import interruptions
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy import topology as topologies
+from deploy.advice import hardway
 from deploy.backup import archive, etcd, plan
 from deploy.backup.archive import BackupError, Content
 from deploy.backup.save import addresses
@@ -61,7 +62,7 @@ class Restoration:
 
     def report(self) -> list[str]:
         """Return the lines that summarize the restore for the user, including any lost data."""
-        done = "The backup was restored. Run `hardway up` to start the cluster."
+        done = f"The backup was restored. Run `{hardway('up')}` to start the cluster."
         gone = (
             ["The following could not be restored:", *(f"  {line}" for line in self.gone)]
             if self.gone

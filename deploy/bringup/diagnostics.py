@@ -14,6 +14,7 @@ from pathlib import Path
 from deploy.access.control import Control, HostDown, Refused
 from deploy.access.goals import tail
 from deploy.access.unitstatus import UnitStatus
+from deploy.advice import hardway
 from deploy.bringup.finding import Finding, Topic, check
 from deploy.plan.configs import CNI_CONF
 from deploy.plan.state import State
@@ -67,7 +68,7 @@ def crash(host: str, unit: UnitStatus, log: Sequence[str]) -> Finding:
     said = "".join(f": {line[:200]}" for line in log[-1:])
     detail = f"{host}: {unit.name} has exited {unit.failures} times in a row"
     detail += f" ({unit.last_exit}){said}" if unit.last_exit else said
-    return Finding(Topic.DAEMON, "", detail, f"hardway logs {host} {unit.name}")
+    return Finding(Topic.DAEMON, "", detail, hardway("logs", host, unit.name))
 
 
 def crashes(topology: Topology, state: State) -> Iterator[Finding]:
@@ -89,7 +90,7 @@ def hidden_networks(topology: Topology, state: State) -> Iterator[Finding]:
             names = sorted(each.name for each in files if each.suffix in (".conf", ".conflist", ".json"))
         if len(names) > 1 and names[0] == ours.name:
             detail = f"{host.name}: {names[1]} in {ours.parent} is not used, because {ours.name} sorts first"
-            fix = "set `network.podNetwork: none`, then `hardway down` and `hardway up`"
+            fix = f"set `network.podNetwork: none`, then `{hardway('down')}` and `{hardway('up')}`"
             yield Finding("pod network", "", detail, fix, fatal=False)
             return
 

@@ -13,6 +13,7 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy import ExpectedError
 from deploy.access.api import MERGE, Api, APIError, Unreachable, ignoring, unless_gone
+from deploy.advice import kubectl
 from deploy.bringup import drainrules
 from deploy.bringup.drainrules import DrainOptions
 from deploy.hosts import start as hosts
@@ -60,7 +61,7 @@ class Drain:
                     self._say(f"{o.key(pod)} is evicted; its volume is on {self._node}")
             self.evict_others()
         except (DrainError, Unreachable, APIError) as error:
-            advice = f"the node stays cordoned until you run `kubectl uncordon {self._node}`"
+            advice = f"the node stays cordoned until you run `{kubectl('uncordon', self._node)}`"
             raise DrainError(f"{error}; {advice}") from None
 
     def check(self) -> None:

@@ -18,6 +18,7 @@ from apimachinery.objects import AnyObject
 from componentbase import accounts, daemon, filelock, flags, portguard, tasks, version
 from componentbase.backoff import Backoff
 from componentbase.http import server
+from deploy import advice
 from deploy.gateway import online, plan, preloaded, prepare, proxy, pulls, resolver, substitutes
 from deploy.gateway.collector import Collector
 from deploy.gateway.conflicts import PERIOD, Conflicts
@@ -68,6 +69,7 @@ def declare_flags() -> flags.Flags:
     )
     declared.boolean("substitute-any-tag", False, "Also serve substitutes for tags of other versions.")
     declared.boolean("report-substitutes", False, "Record substitutes' events, if a kubelet is not ours.")
+    declared.string("advice-for", "", "How the commands in the gateway's messages select the cluster.")
     return declared
 
 
@@ -78,6 +80,7 @@ def main(argv: Sequence[str]) -> int:
 
 async def run(values: flags.Values) -> None:
     """Run all parts of the gateway until cancelled."""
+    advice.select(advice.Cluster.decoded(values.advice_for))
     hosting = Hosting(
         f"localhost:{values.registry_port}" if values.registry_port else "",
         values.registry_listen if values.registry_pods else "",

@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection
 
 from apimachinery.objects import Object
+from deploy.advice import hardway
 from deploy.gateway.plan import OWN_REGISTRY, OWN_REPOSITORIES
 from deploy.images import substitutes
 from deploy.images.standard import PAUSE_IMAGE
@@ -21,7 +22,7 @@ from ociimage.substitutes import BUSYBOX_TAG, CONTAINERS, FIELD, STATUSES, own_n
 BUILD_FAILED, OFFLINE = "FailedToBuildImage", "ClusterOffline"
 WORKING_IMAGES = (
     f"nginx, nginx:stable, nginx:alpine, busybox, busybox:{BUSYBOX_TAG}, {PAUSE_IMAGE}, "
-    f"{OWN_REGISTRY}/toolbox, and images from `hardway load` unless imagePullPolicy is Always"
+    f"{OWN_REGISTRY}/toolbox"
 )
 LIMIT = 64  # the maximum number of failures queued for the API server
 
@@ -55,7 +56,8 @@ def offline_message(repository: str, tag: str, version: str) -> str:
         hint = f" Check the tag: {tag} is not a usual one."
     return (
         f'The cluster is offline, and has no substitute for image "{image}".{hint} '
-        f"These images work offline: {WORKING_IMAGES}."
+        f"These images work offline: {WORKING_IMAGES}, and images from `{hardway('load')}` "
+        "unless imagePullPolicy is Always."
     )
 
 

@@ -18,7 +18,8 @@ from deploy.hosts import network
 from deploy.hosts import start as hosts
 from deploy.hosts.start import HostPlan
 from deploy.plan.state import State
-from deploy.system import rootless
+from deploy.plan.units import Unit
+from deploy.system import rootless, statedir
 from deploy.topology import ROUTER, Topology
 
 RESOLV_CONF = Path("/etc/resolv.conf")
@@ -39,13 +40,19 @@ def planned(state: State, topology: Topology, environment: Mapping[str, str]) ->
     (state.run / STARTED_FOR).write_text(_settings_text(topology))
     made = HostPlan(
         host=plan.router_host(topology),
-        units=plan.units(topology, environment),
+        units=tuple(_naming_the_cluster(unit, state) for unit in plan.units(topology, environment)),
         files={},
         own_network=False,
         shows={plan.PKI_FOLDER: pki},
         needs=(RESOLV_CONF, *package_files()),
     )
     return _with_owners(made, environment) if topology.local_registry else made
+
+
+def _naming_the_cluster(unit: Unit, state: State) -> Unit:
+    if unit.name != "gateway":
+        return unit
+    return replace(unit, flags={**unit.flags, "advice-for": statedir.for_advice(state).encoded()})
 
 
 def package_files() -> tuple[Path, ...]:

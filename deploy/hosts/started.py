@@ -11,6 +11,7 @@ from pathlib import Path
 from apimachinery import atomicfile
 from componentbase.version import VERSION
 from deploy.access.control import Control
+from deploy.advice import hardway
 from deploy.plan import state as paths
 from deploy.plan.state import State
 from deploy.topology import ROUTER, Host, Topology
@@ -33,7 +34,7 @@ def remember(state: State, topology: Topology, host: Host) -> None:
     atomicfile.write(state.run / STARTED_BY, VERSION.encode(), durable=False)
 
 
-def refuse_other_version(state: State, command: str = "hardway") -> None:
+def refuse_other_version(state: State) -> None:
     """Raise ValueError if a host is running that another version of Hardway started.
 
     This is the only check for such hosts. All other code expects hosts of this version, except the code that
@@ -45,8 +46,8 @@ def refuse_other_version(state: State, command: str = "hardway") -> None:
                 return
         if any(Control(path.stem, path).is_up() for path in state.run.glob("*.sock")):
             raise ValueError(
-                f"another version of Hardway started these hosts; run `{command} down` and `{command} up` "
-                "(the state is kept)"
+                f"another version of Hardway started these hosts; run `{hardway('down')}` and "
+                f"`{hardway('up')}` (the state is kept)"
             )
 
 
@@ -80,6 +81,6 @@ def unapplied(state: State, topology: Topology, up: Collection[Host]) -> list[st
     listed = {ROUTER, *(host.name for host in topology.hosts)}
     for name in sorted({path.stem for path in state.run.glob(f"*{SUFFIX}")} - listed):
         if Control(name, state.socket(name)).is_up():
-            needs = RULES["hosts[].name"].needs.value
+            needs = RULES["hosts[].name"].needs.commands
             found.append(f"hosts: {name} is up, but is not in the topology; this change needs {needs}")
     return list(dict.fromkeys(found))

@@ -23,6 +23,7 @@ from deploy.access.goals import Goal, Missed, Reporter, pursue
 from deploy.access.readiness import deployment_problem, node_problem, refused
 from deploy.addons import leftout, table
 from deploy.addons.webhooks import Writer
+from deploy.advice import hardway
 from deploy.bringup import applied, clusterinfo, loadedimages
 from deploy.bringup import up as local
 from deploy.bringup.plan import Plan
@@ -157,7 +158,7 @@ class Up:
         install = f"{install}; code=$?; rm -rf {INCOMING}; exit $code"
         code, _ = remote.run(install, on_line=lambda line: self.report.step(f"{name}: {line}"), may_fail=(1,))
         if code != 0:
-            undo = f"; run `hardway undo {name}` to roll it back" if self.found[name]["active"] else ""
+            undo = f"; run `{hardway('undo', name)}` to roll it back" if self.found[name]["active"] else ""
             raise MachineError(
                 f"{name}: the installation failed (see above); the other running hosts were not changed{undo}"
             )

@@ -16,6 +16,7 @@ from apimachinery.columns import table
 from deploy import advice
 from deploy.access import kubeconfig
 from deploy.access.goals import Reporter
+from deploy.advice import hardway
 from deploy.bare import addons, cluster, grace, installed, layout, loaded, up
 from deploy.bare.access import BareHost
 from deploy.bringup import down, privileges
@@ -108,7 +109,7 @@ def _up(state: State, arguments: argparse.Namespace) -> int:
     if wanted.is_built and wanted != cluster.recorded(state):
         raise ValueError(
             "the hosts already have a cluster with other settings; to rebuild it, pass these options "
-            "to `hardway bare reset`"
+            f"to `{hardway('bare reset')}`"
         )
     copies = [path.resolve() for path in arguments.copy]
     for path in copies:
@@ -132,14 +133,14 @@ def _up(state: State, arguments: argparse.Namespace) -> int:
 def _log_in(state: State, arguments: argparse.Namespace) -> int:
     if arguments.no_shell or not (sys.stdin.isatty() and sys.stdout.isatty()):
         return 0
-    print("The hosts keep running after `exit`. Run `hardway bare shell` to log in again.")
+    print(f"The hosts keep running after `exit`. Run `{hardway('bare shell')}` to log in again.")
     return BareHost(state, layout.JUMPBOX.name).shell()
 
 
 def _reset(state: State, arguments: argparse.Namespace) -> int:
     if cluster.recorded(state) is None:
         raise ValueError(
-            "reset: only works on a cluster that was built by `hardway bare up --kubeadm`. Nothing "
+            f"reset: only works on a cluster that was built by `{hardway('bare up --kubeadm')}`. Nothing "
             "was changed"
         )
     wanted = _wanted_cluster(state, arguments)
@@ -258,7 +259,7 @@ def run(arguments: argparse.Namespace) -> int:
     layout.refuse_foreign(state)
     action, code = ACTIONS[arguments.action], 0
     if arguments.action not in ("down", "clean"):
-        started.refuse_other_version(state, "hardway bare")
+        started.refuse_other_version(state)
     if action.change is not None:
         with state.lock():
             code = action.change(state, arguments)

@@ -4,9 +4,6 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import os
-import re
-import shlex
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
@@ -17,9 +14,7 @@ from deploy.access.host import ClusterHost
 from deploy.bringup import applied, clusters, selection
 from deploy.hostkinds import Chooser, access_to, named_host
 from deploy.plan.state import State
-from deploy.topology import DEFAULT_NAME, TOPOLOGIES, Host, Topology
-
-_CALL = re.compile(r"(?<![\w/.-])hardway (?=[a-z])")
+from deploy.topology import Host, Topology
 
 
 def use_draft(arguments: argparse.Namespace, draft: clusters.Draft) -> Topology:
@@ -70,20 +65,6 @@ class Context:
     def host(self) -> Host:
         """Return the host given on the command line. Raises ValueError if there is no such host."""
         return named_host(self.topology, self.arguments.host)
-
-    def for_this_cluster(self, text: str) -> str:
-        """Return the text with the options that select this cluster added to each `hardway` command in it."""
-        arguments = self.arguments
-        words = ["--name", arguments.name] if arguments.name not in (None, DEFAULT_NAME) else []
-        if self.topology.is_bare:
-            text = text.replace("`hardway up`", "`hardway bare up`")
-        elif Path(arguments.topology).resolve().parent not in (self.state.root, TOPOLOGIES.resolve()):
-            words = ["--topology", str(arguments.topology)]
-        elif self.topology.name != DEFAULT_NAME and not arguments.state:
-            is_chosen = os.environ.get("HARDWAY_TOPOLOGY") or os.environ.get("HARDWAY_STATE")
-            words = words if is_chosen else ["--name", self.topology.name]
-        words += ["--state", str(arguments.state)] if arguments.state else []
-        return _CALL.sub(lambda match: f"{shlex.join(['hardway', *words])} ", text)
 
     @contextlib.contextmanager
     def locked(self, purpose: str = "") -> Iterator[Context]:

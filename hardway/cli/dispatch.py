@@ -121,7 +121,7 @@ def _settled(command: Command, context: Context) -> Context:
     if topology.on_machines:
         return context
     if not command.any_version:
-        started.refuse_other_version(state, hardway("bare") if topology.is_bare else "hardway")
+        started.refuse_other_version(state)
     if topology.is_bare:
         return context
     topology, notes, why_no_egress = settlement.settle(topology, state)

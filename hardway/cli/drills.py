@@ -135,7 +135,7 @@ def _list(context: Context) -> int:
         if runs
         else f"Start one with `{hardway('drill start NAME')}`"
     )
-    lines.append(context.for_this_cluster(f"You have repaired {done} of {len(entries)}. {advice}."))
+    lines.append(f"You have repaired {done} of {len(entries)}. {advice}.")
     output.show(context.arguments, "\n".join(lines), entries)
     return 0
 

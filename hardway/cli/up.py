@@ -19,6 +19,7 @@ from deploy.access.api import Api, Unreachable
 from deploy.access.goals import Goal, Reporter
 from deploy.access.readiness import not_isolated
 from deploy.addons import leftout
+from deploy.advice import hardway, selected
 from deploy.bringup import (
     applied,
     clusters,
@@ -51,7 +52,7 @@ from deploy.machines.remote import Machine
 from deploy.machines.ssh import Remote
 from deploy.machines.up import Up, ask
 from deploy.plan import folder, sizes
-from deploy.system import browserlibs, packages, searchpath, statedir, terminal
+from deploy.system import browserlibs, packages, searchpath, terminal
 from deploy.topology import reading
 from deploy.topology.fields import IP_FAMILIES
 from deploy.topology.origin import APPLIED
@@ -61,10 +62,6 @@ from hardway.cli.context import Context, use_draft
 from hardway.develop import schema
 from hardway.labs import ownstate
 
-NEXT_STEPS = (
-    "Run `hardway status` to see what is running, `hardway up` to continue, or `hardway down` to stop "
-    "the cluster."
-)
 READY_AGAIN = "each workload that was ready is ready again"
 MEMBER_LIST = (
     "etcdctl --cacert=/etc/etcd/ca.pem --cert=/etc/etcd/peer.pem --key=/etc/etcd/peer-key.pem member list"
@@ -116,7 +113,7 @@ def up(context: Context) -> int:
     if ownstate.is_half_built(root):
         _start_lab_hosts(context)
         print("\nThe lab hosts are up, with all your work intact. The cluster is not complete yet.")
-        print(context.for_this_cluster("`hardway lab check 12` shows your next step."))
+        print(f"`{hardway('lab check 12')}` shows your next step.")
         return 0
     # The reader's service files cannot apply a different topology, so they are used only with the default.
     if ownstate.is_of_the_labs(root) and Path(context.arguments.topology) == clusters.DEFAULT:
@@ -185,7 +182,7 @@ def _bring_up(context: Context) -> int:
         context,
         report,
         "kubectl create deployment hello --image=busybox:1.35 -- httpd -f -p 8080",
-        f"{_this_command(context)} exec {context.topology.by_role('controller')[0].name} -- {MEMBER_LIST}",
+        f"{_this_command()} exec {context.topology.by_role('controller')[0].name} -- {MEMBER_LIST}",
         _curl(context),
     )
     return 0
@@ -209,16 +206,14 @@ def _observe_restored(context: Context, report: Reporter, timeout: float) -> Non
     recovery.forget_restore(context.state)
 
 
-def _this_command(context: Context) -> str:
+def _this_command() -> str:
     """Return a `hardway` command prefix for this cluster that the user can paste into a shell.
 
     It uses the full path, because the command is not on the PATH in a source checkout.
     """
     script = Path(sys.executable).with_name("hardway")
     words = [str(script)] if script.exists() else [sys.executable, "-m", "hardway"]
-    if context.state.root != statedir.state(topology.DEFAULT_NAME):
-        words += ["--state", str(context.state.root)]
-    return shlex.join(words)
+    return shlex.join([*words, *selected().options])
 
 
 def _curl(context: Context) -> str:
@@ -229,12 +224,19 @@ def _curl(context: Context) -> str:
     )
 
 
+def next_steps() -> str:
+    return (
+        f"Run `{hardway('status')}` to see what is running, `{hardway('up')}` to continue, "
+        f"or `{hardway('down')}` to stop the cluster."
+    )
+
+
 def _advice(context: Context) -> str:
     """Return the likely causes of a failed `hardway up`, with advice on how to continue."""
     causes = render(
         [*diagnostics.found(context.topology, context.state), *pressure.found(context.state.cgroup)]
     )
-    return f"{causes}\n{NEXT_STEPS}".strip()
+    return f"{causes}\n{next_steps()}".strip()
 
 
 @contextlib.contextmanager
@@ -244,7 +246,7 @@ def _with_advice(context: Context) -> Iterator[None]:
         yield
     except Exception as error:
         if context.state.router_netns.exists():
-            error.add_note(NEXT_STEPS if isinstance(error, (UpError, CannotStart)) else _advice(context))
+            error.add_note(next_steps() if isinstance(error, (UpError, CannotStart)) else _advice(context))
         raise
     finally:
         terminal.clear()
@@ -414,7 +416,7 @@ def _resized(context: Context, document: sizes.Document) -> Context:
 def worker_on_machines(context: Context) -> int:
     """Drain a worker on a remote machine, and remove it from the cluster."""
     if context.arguments.action != "remove":
-        raise ValueError("worker add: add the machine to the topology, and run `hardway up`")
+        raise ValueError(f"worker add: add the machine to the topology, and run `{hardway('up')}`")
     name, api, report = context.arguments.worker, Api.from_kubeconfig(context.admin_kubeconfig), Reporter()
     listed = any(host.name == name for host in context.topology.hosts)
     host = context.topology.host(name) if listed else roster.joined(context.topology, api, name)

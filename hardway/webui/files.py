@@ -12,6 +12,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from deploy.advice import hardway
+
 PAGE = Path(__file__).parent / "page"
 SHARED = Path(__file__).parent / "shared"
 MEDIA = {".html": "text/html", ".js": "text/javascript", ".mjs": "text/javascript", ".css": "text/css"}
@@ -29,8 +31,7 @@ HEADERS = {
 }
 IMMUTABLE = "max-age=31536000, immutable"  # the address of a library contains its version
 NO_LIBRARIES = (
-    b"This page needs JavaScript libraries that had not been downloaded when the cluster was started.\n"
-    b"Run `hardway up` again while the machine is online.\n"
+    "This page needs JavaScript libraries that had not been downloaded when the cluster was started."
 )
 
 
@@ -70,7 +71,8 @@ class Site:
         try:
             files = json.loads((self.libraries / "imports.json").read_bytes())
         except FileNotFoundError:
-            return File(NO_LIBRARIES, _headers("text/plain"))
+            text = f"{NO_LIBRARIES}\nRun `{hardway('up')}` again while the machine is online.\n"
+            return File(text.encode(), _headers("text/plain"))
         imports = {name: f"./lib/{file}" for name, file in files.items()} | {"shared/": "./shared/"}
         nonce = secrets.token_urlsafe(18)
         script = f'<script type="importmap" nonce="{nonce}">{json.dumps({"imports": imports})}</script>'

@@ -7,13 +7,13 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from deploy import topology
+from deploy import advice, topology
 from deploy.bringup import applied, clusters, drain, recovery
 from deploy.bringup.drain import DrainError
 from deploy.bringup.start import UpError
 from deploy.hosts import started
 from deploy.plan import folder, sizes
-from deploy.system import browserlibs
+from deploy.system import browserlibs, statedir
 from deploy.topology import Topology
 from deploy.topology.origin import APPLIED
 from hardway.cli import app, commandline, draining, table, up
@@ -67,6 +67,7 @@ def test_up_records_the_topology_observes_a_restore_and_says_how_to_go_on(
     user: User, cluster: LiveCluster
 ) -> None:
     state = user.hosts.state
+    advice.select(statedir.for_advice(state))
     cluster.add("ReplicaSet", "web", "worker-0")
     recovery.expect_after_restore(state, list(cluster.server.named(PODS).values()))
     cluster.server.call("DELETE", f"{PODS}/web-0", {"gracePeriodSeconds": 0})
@@ -98,13 +99,14 @@ def test_a_failed_up_says_what_is_missing_and_how_to_go_on(user: User, cluster: 
     cluster.server.call("DELETE", f"{LEASES}/worker-1")
     assert user.types("up --timeout 0.001") == 1
     assert (
-        user.misses("NOT REACHED  worker-1: node Ready", "goals were not reached in 0 s", up.NEXT_STEPS) == []
+        user.misses("NOT REACHED  worker-1: node Ready", "goals were not reached in 0 s", up.next_steps())
+        == []
     )
     assert "The cluster is ready" not in user.printed
     overlay = replace(SMALL, network=replace(SMALL.network, pod_network="overlay"))
     with pytest.raises(UpError) as raised:
         user.types("up", overlay)
-    assert raised.value.__notes__ == [up.NEXT_STEPS]
+    assert raised.value.__notes__ == [up.next_steps()]
     user.hosts.state.router_netns.unlink()
     with pytest.raises(UpError) as raised:
         user.types("up", overlay)

@@ -16,12 +16,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
 
-from hardway.cli.up import NEXT_STEPS
+from hardway.cli.up import next_steps
+from tests.e2e.cluster import without_selection
 
 KILLS = 0.25  # the share of commands that are killed
 TIMEOUT = 600.0
 FIRST_GUESS = 6.0  # seconds that a command takes
-ADVICE = re.compile(r"`hardway (?:--state \S+ )?([^`]+)`")
+ADVICE = re.compile(r"`hardway ([^`]+)`")
 NOTABLE = re.compile("ready again|has moved|fits|is evicted|are in|gone|not be restored")
 
 
@@ -65,7 +66,9 @@ class Terminal:
         if code == 0:
             return said
         print(f"    {said.strip().splitlines()[-1]}")
-        advice = [self._words(each) for each in ADVICE.findall(said.replace(NEXT_STEPS, ""))]
+        advice = [
+            self._words(each) for each in ADVICE.findall(without_selection(said).replace(next_steps(), ""))
+        ]
         assert advice and not any("clean" in each for each in advice), (
             f"no advice, or one that destroys:\n{said}"
         )

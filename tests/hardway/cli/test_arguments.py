@@ -10,7 +10,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
@@ -19,7 +19,6 @@ import yaml
 from deploy import topology
 from deploy.access.api import APIError, Unreachable
 from deploy.access.control import HostDown
-from deploy.bare import installed
 from deploy.bringup import clusters
 from deploy.gateway import urls
 from deploy.topology import Topology
@@ -260,30 +259,6 @@ def test_some_options_of_chaos_need_a_simulation(line: str, result: bool | str) 
 def test_machines_have_fewer_faults(user: User) -> None:
     local, far = (json.loads(user.types("chaos list -o json", each))["faults"] for each in (SMALL, FAR))
     assert set() < {each["name"] for each in far} < {each["name"] for each in local}
-
-
-@pytest.mark.parametrize(
-    ("options", "name", "exported", "words"),
-    [
-        ("", "lab", "", ""),
-        ("--name lab", "lab", "", ""),
-        ("", "two", "", "--name two "),
-        ("", "two", "HARDWAY_STATE", ""),
-        ("", "two", "HARDWAY_TOPOLOGY", ""),
-        ("--name two", "two", "HARDWAY_STATE", "--name two "),
-        ("--state '/a b'", "two", "", "--state '/a b' "),
-        ("--name two --topology /mine.yaml", "two", "", "--topology /mine.yaml "),
-    ],
-)
-def test_advice_has_the_options_that_reach_this_cluster(
-    user: User, monkeypatch: pytest.MonkeyPatch, options: str, name: str, exported: str, words: str
-) -> None:
-    for variable in ("HARDWAY_STATE", "HARDWAY_TOPOLOGY"):
-        monkeypatch.setenv(variable, "chosen" if variable == exported else "")
-    context = user.context(f"status {options}", replace(SMALL, name=name))
-    assert context.for_this_cluster("`hardway up`, /hardway up") == f"`hardway {words}up`, /hardway up"
-    bare = user.context("status", installed.topology_of(user.state))
-    assert bare.for_this_cluster("`hardway up`") == "`hardway bare up`"
 
 
 @pytest.mark.parametrize(

@@ -54,30 +54,6 @@ def run(line: str, state: State, cluster: topology.Topology = SMALL) -> int:
 
 
 @pytest.mark.parametrize(
-    ("options", "name", "variable", "advice"),
-    [
-        ("", "lab", "", "hardway up"),
-        ("--name lab", "lab", "", "hardway up"),
-        ("--name two", "two", "", "hardway --name two up"),
-        ("", "two", "", "hardway --name two up"),
-        ("", "two", "HARDWAY_STATE", "hardway up"),
-        ("", "two", "HARDWAY_TOPOLOGY", "hardway up"),
-        ("--name two", "two", "HARDWAY_STATE", "hardway --name two up"),
-        ("--state /s", "two", "", "hardway --state /s up"),
-        ("--topology /mine.yaml", "two", "", "hardway --topology /mine.yaml up"),
-        ("--topology /mine.yaml --state /s", "lab", "", "hardway --topology /mine.yaml --state /s up"),
-    ],
-)
-def test_advice_has_just_the_options_that_select_the_same_cluster(
-    state: State, monkeypatch: pytest.MonkeyPatch, options: str, name: str, variable: str, advice: str
-) -> None:
-    context = Context(replace(LAB, name=name), state, parsed(f"{options} status"))
-    if variable:
-        monkeypatch.setenv(variable, "/chosen")
-    assert context.for_this_cluster("`hardway up`, bin/hardway up") == f"`{advice}`, bin/hardway up"
-
-
-@pytest.mark.parametrize(
     ("line", "words"),
     [
         ("debug scheduler --port 5000", "requires --debugpy"),

@@ -90,5 +90,5 @@ def test_bare_hosts_of_another_version_can_be_stopped(
     if action in ("down", "clean"):
         assert bare.run(arguments) == HANDLED
     else:
-        with pytest.raises(ValueError, match="run `hardway bare down` and `hardway bare up`"):
+        with pytest.raises(ValueError, match=r"run `hardway --state \S+ bare down` and `hardway .* bare up`"):
             bare.run(arguments)
