@@ -12,6 +12,7 @@ from typing import Any
 
 from deploy import ExpectedError
 from deploy.access.api import Api, APIError, Unreachable
+from deploy.advice import hardway, kubectl
 from deploy.gateway import ports
 from deploy.gateway.plan import REGISTRY_REPORT, REPORT
 from deploy.gateway.services import HOST_PORT, ON_LOCALHOST, Row
@@ -129,9 +130,9 @@ def why_not_open(admin: Path, service: str, publishes_node_ports: bool = True) -
     except (Unreachable, APIError) as error:
         return str(error)
     if not publishes_node_ports:
-        forward = f"kubectl -n {namespace} port-forward service/{name} PORT"
+        forward = kubectl("-n", namespace, "port-forward", f"service/{name}", "PORT")
         return f"this cluster does not publish node ports. To reach it, run: {forward}"
     if kind in ("LoadBalancer", "NodePort"):
-        return "it has no address yet; `hardway logs router gateway` may say why"
-    patch = f'kubectl -n {namespace} patch service {name} -p \'{{"spec": {{"type": "LoadBalancer"}}}}\''
+        return f"it has no address yet; `{hardway('logs router gateway')}` may say why"
+    patch = kubectl("-n", namespace, "patch", "service", name, "-p", '{"spec": {"type": "LoadBalancer"}}')
     return f"its type is {kind}, which is only reachable inside the cluster. To expose it, run: {patch}"

@@ -9,7 +9,7 @@ from dataclasses import replace
 from deploy.access.control import RESERVED
 from deploy.access.host import HOST_ERRORS, ClusterHost
 from deploy.access.unitstatus import UnitStatus
-from deploy.advice import hardway
+from deploy.advice import hardway, selected
 from deploy.bringup.finding import Finding, Topic
 from deploy.systemd import OUR_NAMES, REAL_NAMES
 from hardway.probes import health
@@ -76,6 +76,8 @@ def problems(layout: Layout, seen: HostUnits, facts: HostFacts | None = None) ->
             f"the host could not be reached ({seen.cause})",
             f"If a fault was injected, run `{hardway('chaos undo')}`.",
         )
+        if selected().made_by == "bare":  # `chaos` does not work there
+            fix = f"Restart the hosts with `{hardway('down')}` and `{hardway('up')}`."
         if not layout.is_local:
             fix = f"Check that ssh can log in to {seen.host.machine}. The daemons there may work well."
         yield Finding(Topic.HOST, host, text, fix)
@@ -109,7 +111,8 @@ def _idle(access: ClusterHost, facts: HostFacts, unit: UnitStatus) -> Finding | 
     host, name, ours = facts.host, unit.name, OUR_NAMES.get(unit.name, unit.name)
     processes = [each for each in facts.processes if each.session == unit.pid]
     if any(each.is_stopped and each.pid == unit.pid for each in processes):
-        fix = f"Run `{hardway('chaos undo')}`, or `{hardway('exec', host, '--', 'kill', '-CONT', unit.pid)}`."
+        undo = "" if selected().made_by == "bare" else f"`{hardway('chaos undo')}`, or "
+        fix = f"Run {undo}`{hardway('exec', host, '--', 'kill', '-CONT', unit.pid)}`."
         return Finding(Topic.DAEMON, host, f"{real_name(name)} is paused by a signal", fix, ours)
     is_silent = processes and not any(each.ports for each in processes)
     # The kernel truncates process names, and our daemons are named "python" until their imports finish.

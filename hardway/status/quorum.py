@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from deploy.access.etcdmember import Member
-from deploy.advice import hardway
+from deploy.advice import hardway, selected
 from deploy.bringup.finding import Finding, Topic
 from hardway.probes.units import HostUnits
 
@@ -26,9 +26,9 @@ def lost(members: Sequence[Member], hosts: Iterable[HostUnits]) -> Finding | Non
         return None
     if len(members) - len(silent) >= needed:
         cause = f"no member has a leader. {needed} of {len(members)} must reach each other to elect one"
-        steps = [
-            f"If this persists, check the network between them. `{hardway('chaos undo')}` ends all faults."
-        ]
+        steps = ["If this persists, check the network between them."]
+        if selected().made_by != "bare":
+            steps.append(f"`{hardway('chaos undo')}` ends all faults.")
     else:
         cause = (
             f"it needs {needed} of {len(members)} members, and there is no response from {', '.join(silent)}"
