@@ -90,9 +90,10 @@ def replacing(
                 os.utime(descriptor, ns=(modified_ns, modified_ns))
             if durable:
                 os.fsync(descriptor)
-            is_in_place = unnamed is not None and _link(unnamed, path, temporary)
-        if not is_in_place:
-            temporary.replace(path)
+            if unnamed is not None:
+                _link(unnamed, temporary, path)
+        # Even a new file is renamed, because containerd does not notice a CNI file that is only linked.
+        temporary.replace(path)
     except BaseException:
         temporary.unlink(missing_ok=True)
         raise
@@ -110,17 +111,12 @@ def _open_unnamed(folder: Path) -> int | None:
         return None  # if the cause is not the missing feature, a named file fails in the same way
 
 
-def _link(descriptor: int, path: Path, temporary: Path) -> bool:
-    """Give an unnamed file the name `path` and return True, or the name `temporary` if `path` exists."""
-    source = f"{_DESCRIPTORS}/{descriptor}"
+def _link(descriptor: int, temporary: Path, target: Path) -> None:
+    """Give an unnamed file the name `temporary`. An error names `target`."""
     try:
-        os.link(source, path, follow_symlinks=True)
-    except FileExistsError:
-        os.link(source, temporary, follow_symlinks=True)
-        return False
+        os.link(f"{_DESCRIPTORS}/{descriptor}", temporary, follow_symlinks=True)
     except OSError as error:
-        raise OSError(error.errno, error.strerror, str(path)) from None
-    return True
+        raise OSError(error.errno, error.strerror, str(target)) from None
 
 
 def sync_folder(folder: Path) -> None:

@@ -113,3 +113,12 @@ def test_only_a_plain_write_accepts_a_folder_that_cannot_be_synced(
     assert (tmp_path / "file").read_bytes() == b"new"
     with pytest.raises(OSError, match="a shared folder"):
         atomicfile.sync_folder(tmp_path)
+
+
+def test_a_new_file_arrives_by_a_rename_which_containerd_notices(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    targets, rename = [], os.replace
+    monkeypatch.setattr(os, "replace", lambda source, to: (targets.append(Path(to)), rename(source, to)))
+    atomicfile.write(tmp_path / "10-bridge.conflist", b"{}")
+    assert targets == list(tmp_path.iterdir()) == [tmp_path / "10-bridge.conflist"]
