@@ -23,6 +23,12 @@ def is_built_in(obj: Object) -> bool:
     return any(Ref.to(obj)[:2] == (kind.api_version, kind.kind) for kind in kinds.BUILT_IN)
 
 
+def _is_custom(obj: Object) -> bool:
+    """Return False for all kinds in the API groups of Kubernetes, including those that `BUILT_IN` lacks."""
+    group = obj["apiVersion"].rpartition("/")[0]
+    return not group.endswith(".apiserver.k8s.io") and all(group != kind.group for kind in kinds.BUILT_IN)
+
+
 def writer(obj: Object) -> Component:
     """Return the component that writes an object's status."""
     if is_built_in(obj):
@@ -48,7 +54,7 @@ def anything(cluster: ClusterState, obj: Object) -> Chain:
     if warnings and not statuses.conditions(obj) and cluster.events(obj)[0] == warnings[0]:
         title = f"Its last event is a warning: {warnings[0].get('reason')}"
         return [Step(obj, title, author(warnings[0]), said(warnings))]
-    if not is_built_in(obj) and (reading is None or reading.verdict is Verdict.UNCLEAR):
+    if _is_custom(obj) and (reading is None or reading.verdict is Verdict.UNCLEAR):
         _note_unclear_status(cluster, obj, reading)
     return []
 

@@ -5,8 +5,10 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import Object
+from hardway.why import rules
 from hardway.why.terminal import render
-from tests.hardway.why.cluster import BOARDS, ROBOTS, ago, made
+from kubeclient.resources import GVR
+from tests.hardway.why.cluster import BOARDS, ROBOTS, ago, made, reader
 from tests.hardway.why.examples import explained
 
 
@@ -76,3 +78,9 @@ def test_a_status(status: Any, state: str, words: str) -> None:
 
 def test_only_a_kind_without_a_status_may_lack_one() -> None:
     assert [explained([made(kind)]).state for kind in (BOARDS, ROBOTS)] == ["healthy", "unknown"]
+
+
+def test_the_kinds_of_kubernetes_need_no_sign_of_health() -> None:
+    schemas = GVR("flowcontrol.apiserver.k8s.io", "v1", "flowschemas", False, "FlowSchema")
+    schema = made(schemas, status=having("Dangling=False=Found"))
+    assert reader([]).ask(lambda world: rules.explain(world, schema)).state == "healthy"
