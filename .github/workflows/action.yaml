@@ -12,4 +12,6 @@ jobs:
       - uses: ./
         with:
           cluster_name: action
+          cloud_provider: true
+      - run: kind get clusters | grep -x action
       - run: hardway --name kind-action smoke

@@ -24,7 +24,12 @@ from deploy.system import debs, invoker, rootless
 
 # The cluster's user is given ownership of these paths below the state folder.
 SHARED = ("pki", "pki/**/*", "chaos", "chaos/**/*", "hosts/*/var-log/*.log*", f"hosts/*{ADDONS}/**/*")
-PASSED_ON = ("HARDWAY_", "KUBECONFIG", "XDG_STATE_HOME", "XDG_CACHE_HOME", "CNI_PATH", "DOCKER_", "SSL_CERT_")
+# Variables that start with one of these pass through sudo, as do those that name a proxy.
+PASSED_ON = (
+    *("HARDWAY_", "KIND_CLUSTER_NAME", "KUBECONFIG", "XDG_STATE_HOME", "XDG_CACHE_HOME", "CNI_PATH"),
+    *("DOCKER_", "SSL_CERT_", "APT_CONFIG", "NPM_CONFIG_REGISTRY"),
+)
+USE_SUDO = "HARDWAY_USE_SUDO"  # asks for root where a command could also do without it
 
 
 class Denied(PermissionError):
@@ -56,15 +61,28 @@ def settle(root: Path, verb: str, *, reads: bool) -> None:
         ask_sudo(f"`{verb}` needs root, since this cluster was started with root")
 
 
-def ask_sudo(why: str) -> NoReturn:
-    """Replace this process with the same command under sudo. Raises Denied if sudo is not installed."""
+def is_set(variable: str) -> bool:
+    """Return the value of a variable that is true or false. Raises ValueError."""
+    value = os.environ.get(variable, "")
+    if value.lower() not in ("", "0", "false", "1", "true"):
+        raise ValueError(f"{variable} must be true or false, not {value!r}")
+    return value.lower() in ("1", "true")
+
+
+def prefers_sudo() -> bool:
+    """Return True if the user has asked for root, and this process does not have it. Raises ValueError."""
+    return is_set(USE_SUDO) and os.geteuid() != 0
+
+
+def ask_sudo(why: str, *more: str) -> NoReturn:
+    """Replace this process with the same command under sudo, followed by `more`. Raises Denied."""
     sudo = shutil.which("sudo")
     if sudo is None:
         raise Denied(f"{why}: run it as root")
     print(f"hardway: {why}: continuing with sudo", file=sys.stderr, flush=True)
     names = [name for name in os.environ if name.startswith(PASSED_ON) or name.lower().endswith("_proxy")]
     keep = [f"--preserve-env={','.join(names)}"] if names else []
-    os.execv(sudo, [sudo, *keep, "--", sys.executable, *sys.orig_argv[1:]])
+    os.execv(sudo, [sudo, *keep, "--", sys.executable, *sys.orig_argv[1:], *more])
 
 
 def _user(root: Path, *, may_take: bool) -> invoker.Account | None:

@@ -6,7 +6,7 @@ import argparse
 import os
 
 from deploy.access.goals import Reporter
-from deploy.bringup import doctor, noproxy
+from deploy.bringup import doctor, noproxy, privileges
 from deploy.bringup.finding import Finding, render
 from deploy.hosts import solo
 from deploy.machines import firewalls
@@ -70,4 +70,6 @@ def install_options(parser: argparse.ArgumentParser) -> None:
 
 
 def install_packages(arguments: argparse.Namespace) -> int:
+    if privileges.prefers_sudo():
+        privileges.ask_sudo(f"{privileges.USE_SUDO} is set")
     return provide.provide(for_tests=packages.FOR_TESTS if arguments.tests else ())

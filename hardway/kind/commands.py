@@ -16,14 +16,14 @@ import subprocess
 import sys
 import tempfile
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 import yaml
 
 from apimachinery.userfiles import nodes
 from componentbase import version
 from deploy import topology
-from deploy.bringup import applied, clusters
+from deploy.bringup import applied, clusters, privileges
 from deploy.plan import folder
 from deploy.plan.state import State
 from deploy.system import invoker, statedir
@@ -114,7 +114,17 @@ def _translated(arguments: argparse.Namespace) -> config.Translation:
     return translation
 
 
+def _continue_with_sudo(config_option: str) -> NoReturn:
+    more = []
+    if config_option.startswith(("/dev/fd/", "/proc/self/fd/")):  # sudo closes the pipe of `--config <(...)`
+        os.dup2(os.open(config_option, os.O_RDONLY), 0)
+        more.append("--config=-")
+    privileges.ask_sudo(f"{privileges.USE_SUDO} is set", *more)
+
+
 def create_cluster(arguments: argparse.Namespace) -> None:
+    if privileges.prefers_sudo():
+        _continue_with_sudo(arguments.config)
     translation = _translated(arguments)
     name, root = translation.name, statedir.state(PREFIX + translation.name)
     if os.path.lexists(root):

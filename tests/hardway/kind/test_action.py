@@ -20,10 +20,15 @@ from urllib.parse import parse_qsl
 import pytest
 import yaml
 
+from componentbase import version
+from tests.hardway.kind.sudouser import SudoUser, created
 from tests.support.needs import ROOT
+from tests.support.ports import free_port
 
 pytestmark = [pytest.mark.install, pytest.mark.needs("root", "node", "npm"), pytest.mark.timeout(900)]
 WORK = {"contexts": [{"name": "work", "context": {"cluster": "work"}}], "current-context": "work"}
+FILES = ("PATH", "ENV", "STATE", "OUTPUT")
+KEPT = ("PIP_", "SSL_CERT_", "NODE_EXTRA_CA_CERTS", "NPM_CONFIG_", "HARDWAY_")  # the mirrors of this machine
 CALLS, TOKEN = "/twirp/github.actions.results.api.v1.CacheService/", "token-of-the-job"
 
 
@@ -97,6 +102,12 @@ def runner(tmp_path: Path) -> Iterator[dict[str, str]]:
         server.shutdown()
 
 
+@pytest.fixture
+def sudo_user(tmp_path: Path) -> Iterator[SudoUser]:
+    with created(tmp_path) as user:
+        yield user
+
+
 def test_the_cache_returns_a_folder_unchanged_and_never_marks_a_part_as_complete(
     tmp_path: Path, runner: dict[str, str]
 ) -> None:
@@ -123,42 +134,80 @@ def test_the_cache_returns_a_folder_unchanged_and_never_marks_a_part_as_complete
     assert not (folder / "complete").exists()
 
 
-def test_a_failed_job_on_a_new_runner_uses_the_cache_gets_its_logs_and_leaves_no_cluster(
-    tmp_path: Path, runner: dict[str, str]
+class Job:
+    """Runs the steps of a job as an ordinary user, and passes their results on as a runner does."""
+
+    def __init__(self, user: SudoUser, runner: dict[str, str], **inputs: str) -> None:
+        self.user, self.folder = user, user.home
+        declared = yaml.safe_load((ROOT / "action.yml").read_text())["inputs"]
+        inputs = {key: each.get("default", "") for key, each in declared.items()} | inputs
+        self.inputs = {f"INPUT_{key.upper()}": value for key, value in inputs.items()}
+        self.environment = {
+            **{name: value for name, value in os.environ.items() if name.startswith(KEPT)},
+            **{f"GITHUB_{file}": str(self.folder / file) for file in FILES},
+            **runner,
+            "PATH": os.pathsep.join(each for each in os.get_exec_path() if not each.startswith(sys.prefix)),
+        }
+        # pip builds in the action's folder, which belongs to the runner's user.
+        files = subprocess.check_output(["git", "ls-files", "-z"], cwd=ROOT)
+        copy = ["xargs", "-0", "cp", "--parents", "-t", str(self.folder / "action")]
+        (self.folder / "action").mkdir()
+        subprocess.run(copy, input=files, cwd=ROOT, check=True)
+        subprocess.run(["chown", "-R", f"{user.uid}:{user.uid}", self.folder / "action"], check=True)
+        self.step(f"touch {' '.join(FILES)}")
+
+    def written(self, file: str) -> dict[str, str]:
+        return dict(line.split("=", 1) for line in (self.folder / file).read_text().splitlines())
+
+    def step(self, script: str, **variables: str) -> str:
+        try:
+            return self.user.run(script, self.environment | variables)
+        finally:
+            added = (self.folder / "PATH").read_text().split()
+            self.environment |= self.written("ENV") | {"PATH": ":".join([*added, self.environment["PATH"]])}
+
+    def action(self, script: str, **variables: str) -> str:
+        saved = {f"STATE_{key}": value for key, value in self.written("STATE").items()}
+        return self.step(f"node action/.github/action/{script}", **self.inputs | saved | variables)
+
+
+def test_a_job_of_an_ordinary_user_gets_its_cluster_and_its_logs_and_leaves_nothing(
+    tmp_path: Path, runner: dict[str, str], sudo_user: SudoUser
 ) -> None:
-    name, config = f"action-{os.getpid()}", tmp_path / "config"
-    config.write_text(json.dumps(WORK))
-    inputs = yaml.safe_load((ROOT / "action.yml").read_text())["inputs"]
-    environment = os.environ | {
-        **{f"INPUT_{key.upper()}": each.get("default", "") for key, each in inputs.items()},
-        **{f"GITHUB_{file}": str(tmp_path / file) for file in ("PATH", "ENV", "STATE")},
-        "INPUT_CLUSTER_NAME": name,
-        "INPUT_JOB_STATUS": "failure",
-        **runner,
-        "XDG_STATE_HOME": str(tmp_path / "state"),
-        "KUBECONFIG": str(config),
-        "HARDWAY_OUTSIDE": "none",
-        "PATH": os.pathsep.join(each for each in os.get_exec_path() if not each.startswith(sys.prefix)),
-    }
+    name, registry, config = f"action-{os.getpid()}", f"localhost:{free_port()}", tmp_path / "config"
+    inputs = {"registry": "true", "registry_port": registry.partition(":")[2], "cloud_provider": "true"}
+    job = Job(sudo_user, runner, cluster_name=name, job_status="failure", **inputs)
+    job.environment |= {"KUBECONFIG": str(config), "HARDWAY_OUTSIDE": "none", version.VARIABLE: "1.34"}
+    job.step(f"echo '{json.dumps(WORK)}' > config; cp -a action fresh")
+    job.action("start.js", INPUT_INSTALL_ONLY="true")
+    assert " hardway" in job.step("kind version")
+    locked = (ROOT / "requirements.lock").read_text().lower()
+    installed = job.step("tools/hardway/*/bin/pip list --format=freeze --exclude=hardway").split()
+    assert [each for each in installed if f"{each.lower().replace('_', '-')} " not in locked] == []
 
-    def run(*command: object) -> str:
-        return subprocess.check_output(
-            list(map(str, command)), env=environment, cwd=tmp_path, text=True, timeout=800
-        )
-
-    (tmp_path / "STATE").touch()
-    run("env", "INPUT_INSTALL_ONLY=true", "node", ROOT / ".github/action/start.js")
-    shutil.rmtree(tmp_path / "tools")
-    (tmp_path / "PATH").unlink()
+    job.step("rm -r tools action; mv fresh action")
     try:
-        run("env", "PIP_NO_INDEX=1", "node", ROOT / ".github/action/start.js")  # only the cache can serve it
-        environment["PATH"] = f"{(tmp_path / 'PATH').read_text().strip()}:{environment['PATH']}"
-        assert run("kubectl", "get", "nodes", "-o", "name") == f"node/{name}-control-plane\n"
-        run("kubectl", "create", "service", "clusterip", "lonely", "--tcp=80")
+        job.action("start.js", PIP_NO_INDEX="1")  # only the cache can serve it
+        assert job.step("kubectl get nodes -o name") == f"node/{name}-control-plane\n"
+        assert json.loads(job.step("kubectl get --raw /version"))["minor"] == "34"
+        assert job.written("OUTPUT") == {"LOCAL_REGISTRY": registry}
+        assert job.step(f"curl -fsS --noproxy '*' {registry}/v2/") == "{}"
+        job.step("kubectl create service loadbalancer lonely --tcp=8080")
+        job.step("kubectl wait service/lonely --for=jsonpath={.status.loadBalancer.ingress}")
     finally:
-        saved = (line.partition("=") for line in (tmp_path / "STATE").read_text().splitlines())
-        environment |= {f"STATE_{key}": value for key, _, value in saved}
-        output = run("node", ROOT / ".github/action/stop.js")
-    assert "Service default/lonely" in output and (tmp_path / "hardway-logs/pods.json").exists()
-    assert run("hardway-kind", "get", "clusters") == ""
+        output = job.action("stop.js")
+    assert "Service default/lonely" in output
+    assert (tmp_path / "hardway-logs/pods.json").stat().st_uid == config.stat().st_uid == sudo_user.uid
+    assert job.step("kind get clusters") == ""
     assert yaml.safe_load(config.read_text())["contexts"] == WORK["contexts"]
+
+
+def test_sudo_loses_neither_the_shells_kubeconfig_nor_a_piped_configuration(sudo_user: SudoUser) -> None:
+    kind, variables = Path(sys.prefix, "bin/hardway-kind"), {"PATH": os.environ["PATH"]}
+    sudo_user.run("echo '{contexts: [{name: kind-absent}], current-context: kind-absent}' > mine", variables)
+    sudo_user.run(f"export KUBECONFIG=$PWD/mine; sudo {kind} delete cluster --name absent", variables)
+    assert "kind-absent" not in (sudo_user.home / "mine").read_text()
+    output = sudo_user.run(
+        f"! HARDWAY_USE_SUDO=true {kind} create cluster --config <(echo apiVersion: piped) 2>&1", variables
+    )
+    assert "continuing with sudo" in output and "piped" in output
