@@ -138,9 +138,9 @@ class Control:
         """Connect to a port from inside the host. Raises HostDown or OSError."""
         if os.geteuid() == 0:
             return namespaces.dial(f"/proc/{self.pid()}/ns/net", address, port, timeout)
-        return namespaces.connected(self._socket(), address, port, timeout)
+        return namespaces.connected(self.new_socket(), address, port, timeout)
 
-    def _socket(self) -> socket.socket:
+    def new_socket(self) -> socket.socket:
         """Ask the supervisor for a TCP socket in the host's network namespace, which only root can enter."""
         with self._send(ASKS_FOR_A_SOCKET) as connection:
             descriptors = socket.recv_fds(connection, LIMIT, 1, socket.MSG_CMSG_CLOEXEC)[1]

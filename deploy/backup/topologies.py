@@ -71,6 +71,7 @@ def machine_access(found: Topology) -> Iterator[str]:
     for name, handler in found.handlers.items():
         yield f"runtimeClasses.{name}: {[handler.program or handler.shim, *handler.flags]!r}"
     yield from (f"registries.{name}.ca: {each.ca!r}" for name, each in found.registries.items() if each.ca)
+    yield from (f"machineRegistries: {port}" for port in found.machine_registries)
     yield from (f"network.outsideAllow: {name}" for name in found.network.outside_allow)
     for port in found.host_ports:
         if not ipaddress.ip_address(port.listen_address).is_loopback:

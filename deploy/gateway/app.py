@@ -19,7 +19,17 @@ from componentbase import accounts, daemon, filelock, flags, portguard, tasks, v
 from componentbase.backoff import Backoff
 from componentbase.http import server
 from deploy import advice
-from deploy.gateway import online, plan, preloaded, prepare, proxy, pulls, resolver, substitutes
+from deploy.gateway import (
+    machineregistries,
+    online,
+    plan,
+    preloaded,
+    prepare,
+    proxy,
+    pulls,
+    resolver,
+    substitutes,
+)
 from deploy.gateway.collector import Collector
 from deploy.gateway.conflicts import PERIOD, Conflicts
 from deploy.gateway.distribution import Distribution
@@ -63,6 +73,9 @@ def declare_flags() -> flags.Flags:
     declared.string("hosts-ipv6", "", "The hosts' IPv6 subnet, used for IPv6-only Services.")
     declared.string("registry-listen", "", "The address at which hosts pull from the local registry.")
     declared.string("registry-pods", "", "The pods' address range, if pods and hosts may push.")
+    declared.strings(
+        "machine-registries", [], "Ports of registries on localhost, or `advertised`, for nodes."
+    )
     declared.string("stand-ins-listen", "", "The address at which hosts pull substitutes for public images.")
     declared.strings(
         "stand-ins-unless", [], "Upstream registry URLs. Substitute images are served only if all are down."
@@ -181,6 +194,11 @@ async def _use_the_api(
                 "preloaded", partial(preloaded.report_preloaded, client, recorder, Path(IMAGES)), 1.0
             )
             group.create_task(reporting, name="preloaded")
+        if values.machine_registries:
+            relaying = machineregistries.run(
+                client, Path(plan.NODE_SOCKETS), values.machine_registries, values.registry_port
+            )
+            group.create_task(relaying, name="machine registries")
         conflicts = Conflicts(client, recorder)
         on_services = tasks.forever("conditions", conflicts.report_services, 0, backoff=Backoff(0.2, 5.0))
         group.create_task(on_services, name="conditions")

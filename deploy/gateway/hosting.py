@@ -16,7 +16,7 @@ from kubeclient.rest import APPLY, RestClient
 
 log = logging.getLogger(__name__)
 
-NAMESPACE, NAME = "kube-public", "local-registry-hosting"
+NAMESPACE, NAME, KEY = "kube-public", "local-registry-hosting", "localRegistryHosting.v1"
 MANAGER = "hardway-gateway"
 LABEL = "app.kubernetes.io/managed-by"
 RBAC = "rbac.authorization.k8s.io"
@@ -26,7 +26,7 @@ def objects(host: str, for_pods: str) -> list[tuple[GVR, Object]]:
     """Return the registry's ConfigMap and the RBAC objects that let all authenticated users read it."""
     metadata = {"name": NAME, "namespace": NAMESPACE, "labels": {LABEL: MANAGER}}
     inside = f'hostFromClusterNetwork: "{for_pods}"\n' if for_pods else ""
-    data = {"localRegistryHosting.v1": f'host: "{host}"\n{inside}'}
+    data = {KEY: f'host: "{host}"\n{inside}'}
     rule = {"apiGroups": [""], "resources": ["configmaps"], "resourceNames": [NAME], "verbs": ["get"]}
     binding = {
         "roleRef": {"apiGroup": RBAC, "kind": "Role", "name": NAME},

@@ -56,6 +56,11 @@ def listen(port: int) -> list[socket.socket]:
     return made
 
 
+def end_to_end(headers: httpx.Headers) -> dict[str, str]:
+    """Return the fields of a response that a proxy passes on."""
+    return {name: value for name, value in headers.items() if name not in CONNECTION_HEADERS}
+
+
 def _refused(request: bytes, refusal: Refusal) -> bytes:
     """Build the HTTP response that refuses a request. Pure.
 
@@ -177,9 +182,7 @@ class LocalRegistry:
                 httpx.AsyncClient(transport=transport, timeout=PULL_TIMEOUT, trust_env=False) as client,
                 client.stream(request.method, url, headers=asked, content=body) as far,
             ):
-                fields = {
-                    name: value for name, value in far.headers.items() if name not in CONNECTION_HEADERS
-                }
+                fields = end_to_end(far.headers)
                 await StreamingResponse(far.aiter_raw(), far.status_code, fields)(scope, receive, send)
 
         return proxy

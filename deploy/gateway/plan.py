@@ -31,6 +31,7 @@ DNS_PORT = 53
 # The resolver resolves this name to an address of the machine.
 MACHINE_NAME = "host.hardway.internal"
 PKI_FOLDER = "/run/hardway/pki"
+NODE_SOCKETS = "/run/hardway/nodes"
 REPORT = "/var/lib/doors.json"
 # The local registry's status file for `hardway status`, its storage, and the router port for hosts' pulls.
 REGISTRY_REPORT, REGISTRY_STORAGE, REGISTRY_PORT = "/var/lib/registry.json", "/var/lib/registry", 5000
@@ -150,6 +151,8 @@ def gateway(topology: Topology, environment: Mapping[str, str]) -> Unit:
     if topology.local_registry:
         flags["registry-port"] = str(topology.local_registry)
         flags["registry-listen"] = registry_address(topology)
+    if topology.machine_registries:
+        flags["machine-registries"] = ",".join(map(str, topology.machine_registries))
     if topology.push_from_pods:
         flags["registry-pods"] = str(network.pods)
     if network.is_open:

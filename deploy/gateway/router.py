@@ -38,12 +38,16 @@ def planned(state: State, topology: Topology, environment: Mapping[str, str]) ->
     pki = state.root / "pki"
     pki.mkdir(mode=0o700, exist_ok=True)
     (state.run / STARTED_FOR).write_text(_settings_text(topology))
+    shows = {plan.PKI_FOLDER: pki}
+    if topology.machine_registries:
+        state.node_sockets.mkdir(exist_ok=True)
+        shows[plan.NODE_SOCKETS] = state.node_sockets
     made = HostPlan(
         host=plan.router_host(topology),
         units=tuple(_naming_the_cluster(unit, state) for unit in plan.units(topology, environment)),
         files={},
         own_network=False,
-        shows={plan.PKI_FOLDER: pki},
+        shows=shows,
         needs=(RESOLV_CONF, *package_files()),
     )
     return _with_owners(made, environment) if topology.local_registry else made

@@ -320,6 +320,10 @@ def _child(state: State, plan: HostPlan, report: int, groups: cgroups.Hierarchie
         listener.bind(os.fspath(path))
         path.chmod(0o600)
         os.chown(path, state.run.stat().st_uid, -1)  # the cluster's owner, who may not be root
+        if plan.runs_pods:
+            state.node_sockets.mkdir(exist_ok=True)
+            (link := state.node_sockets / path.name).unlink(missing_ok=True)
+            link.hardlink_to(path)
         shared = 0 if plan.own_network else linux.CLONE_NEWNET
         tree = Tree.of_machine()
         lent = [os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC)] if plan.initiator else []

@@ -131,6 +131,11 @@ class State:
         return self.run / f"{host}.sock"
 
     @property
+    def node_sockets(self) -> Path:
+        """The folder with a hard link to the control socket of each node. The gateway may get to see it."""
+        return self.run / "nodes"
+
+    @property
     def images(self) -> Path:
         return self.root / "images"
 

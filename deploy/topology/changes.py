@@ -123,6 +123,7 @@ RULES: Mapping[str, Rule] = {
     "tracing": Rule(Needs.RESTART, lambda topology, host: "on" if topology.tracing else "off"),
     "tracingEndpoint": Rule(Needs.RESTART, lambda topology, host: topology.tracing_endpoint or None),
     "localRegistry": Rule(Needs.UP),
+    "machineRegistries": Rule(Needs.UP),
     "pushFromPods": Rule(Needs.UP),
     "substituteAnyTag": Rule(Needs.UP),
     "registries": Rule(Needs.UP),

@@ -54,6 +54,7 @@ UNITS: Mapping[str, tuple[str, ...]] = {
     "worker": ("containerd", "kubelet", "kubeproxy", "networkpolicy", "overlay"),
     "balancer": ("haproxy",),
 }
+ADVERTISED = "advertised"  # the registry that the ConfigMap local-registry-hosting names
 BOTH_ROLES = "controller+worker"
 _LABEL = "[a-z0-9](?:[a-z0-9-]*[a-z0-9])?"
 LABEL = re.compile(rf"(?=.{{1,63}}$){_LABEL}")
@@ -116,6 +117,12 @@ def _range_or(*words: str) -> Parsed:
         f"an IPv4 network, {' or '.join(words)}",
         lambda text: text.lower() if text.lower() in words else ipaddress.IPv4Network(text),
     )
+
+
+def _machine_registry(text: str) -> str | int:
+    if text != ADVERTISED and not 0 < int(text) < 65536:
+        raise ValueError(text)
+    return text if text == ADVERTISED else int(text)
 
 
 def _registry_port(text: str) -> str | int:
@@ -327,6 +334,8 @@ TOPOLOGY = Record(
           meaning="The address at which the hosts reach your own OTLP/gRPC receiver. Requires `tracing`."),
     Field("localRegistry", Parsed("auto, none, or a port from 1024 to 65535", _registry_port), "auto",
           meaning="The port of the cluster's own registry. `auto` is 5000 for `lab`, and none on machines."),
+    Field("machineRegistries", ListOf(Parsed(f"a port, or {ADVERTISED}", _machine_registry)), (),
+          meaning="[Your own registries](images.md#pull-from-your-own-registry) on localhost, for nodes."),
     Field("pushFromPods", Switch(), False,
           meaning="Let every pod [push to the local registry](images.md#push-from-a-pod), and pull from it."),
     Field("substituteAnyTag", Switch(), False,

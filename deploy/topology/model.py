@@ -246,6 +246,7 @@ class Topology:
     host_ports: tuple[HostPort, ...] = ()
     publishes_node_ports: bool = True
     local_registry: int | None = None  # the local registry's port on localhost
+    machine_registries: tuple[int | str, ...] = ()  # ports on localhost, or `fields.ADVERTISED`
     push_from_pods: bool = False
     substitute_any_tag: bool = False
     control_plane: str = CONTROL_PLANES[0]  # whether pid 1 or a kubelet runs the control plane

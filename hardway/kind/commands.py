@@ -27,7 +27,7 @@ from deploy.bringup import applied, clusters, privileges
 from deploy.plan import folder
 from deploy.plan.state import State
 from deploy.system import invoker, statedir
-from hardway.kind import config, kubeconfig, machine
+from hardway.kind import companions, config, kubeconfig, machine
 from hardway.kind.config import DEFAULT_NAME, PREFIX
 from hardway.status import logs
 
@@ -126,6 +126,7 @@ def create_cluster(arguments: argparse.Namespace) -> None:
     if privileges.prefers_sudo():
         _continue_with_sudo(arguments.config)
     translation = _translated(arguments)
+    companions.add_to(translation.topology)
     name, root = translation.name, statedir.state(PREFIX + translation.name)
     if os.path.lexists(root):
         raise Failed(f"node(s) already exist for a cluster with the name {json.dumps(name)}")

@@ -26,8 +26,8 @@ def _listeners(translation: Translation, found: Topology) -> Iterator[tuple[str,
     yield "networking", "TCP", *found.outside
     for each in found.host_ports:
         yield "extraPortMappings", each.protocol, each.listen_address, each.listen_port
-    if port := translation.topology.get("localRegistry"):
-        yield "containerdConfigPatches: the cluster's own registry", "TCP", "127.0.0.1", port
+    if isinstance(port := translation.topology.get("localRegistry"), int):
+        yield "the cluster's own registry", "TCP", "127.0.0.1", port
 
 
 def _port_problems(translation: Translation, found: Topology) -> Iterator[str]:
@@ -62,4 +62,4 @@ def lost_ports(translation: Translation, state: State) -> Iterator[str]:
     if (port := translation.topology.get("localRegistry")) and (
         problem := urls.registry_problem(state, f"localhost:{port}")
     ):
-        yield f"containerdConfigPatches: the cluster's own registry: {problem}"
+        yield f"the cluster's own registry: {problem}"

@@ -55,6 +55,7 @@ CHANGES: dict[str, tuple[str, object, Needs]] = {
     "kubeProxy": ("kubeProxy/metricsBindAddress", "0.0.0.0", RESTART),
     "certSANs": ("certSANs", ["api.example.test"], UP),
     "defaultStorageClass": ("defaultStorageClass", "standard", NEW),
+    "machineRegistries": ("machineRegistries", [5001], UP),
     "pushFromPods": ("pushFromPods", True, UP),
     "substituteAnyTag": ("substituteAnyTag", True, UP),
     "tracing": ("tracing", True, RESTART),

@@ -146,7 +146,12 @@ class Job:
             **{name: value for name, value in os.environ.items() if name.startswith(KEPT)},
             **{f"GITHUB_{file}": str(self.folder / file) for file in FILES},
             **runner,
-            "PATH": os.pathsep.join(each for each in os.get_exec_path() if not each.startswith(sys.prefix)),
+            "PATH": os.pathsep.join(
+                [
+                    f"{sys.base_prefix}/bin",
+                    *(each for each in os.get_exec_path() if not each.startswith(sys.prefix)),
+                ]
+            ),
         }
         # pip builds in the action's folder, which belongs to the runner's user.
         files = subprocess.check_output(["git", "ls-files", "-z"], cwd=ROOT)
