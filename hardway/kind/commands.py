@@ -22,7 +22,7 @@ import yaml
 
 from apimachinery.userfiles import nodes
 from componentbase import version
-from deploy import topology
+from deploy import advice, topology
 from deploy.bringup import applied, clusters, privileges
 from deploy.plan import folder
 from deploy.plan.state import State
@@ -43,6 +43,11 @@ def _say(arguments: argparse.Namespace, text: str) -> None:
         print(text, file=sys.stderr, flush=True)
 
 
+def _command(name: str, command: str, *operands: str) -> str:
+    """Return a `hardway` command line for a message about this cluster."""
+    return advice.hardway(command, *operands, on=advice.Cluster(("--name", PREFIX + name), made_by="kind"))
+
+
 def _hardway(
     arguments: argparse.Namespace, name: str, *words: str, shows: bool = True, **options: Any
 ) -> bytes:
@@ -57,7 +62,7 @@ def _hardway(
     done = subprocess.run(command, env=environment, check=False, **options)
     if done.returncode:
         sys.stderr.write((done.stdout or b"").decode(errors="replace"))  # it may have the cause
-        raise Failed(f"`hardway --name {PREFIX}{name} {words[0]}` has failed")
+        raise Failed(f"`{_command(name, words[0])}` has failed")
     return done.stdout or b""
 
 
@@ -155,7 +160,7 @@ def create_cluster(arguments: argparse.Namespace) -> None:
             _say(arguments, "The cluster was deleted. To keep it for inspection, add --retain.")
         raise
     _say(arguments, f"The cluster is ready. Use it:\n\n    kubectl cluster-info --context {PREFIX}{name}")
-    command = f"hardway --name {PREFIX}{name} exec {found.nodes[0].name} -- COMMAND"
+    command = _command(name, "exec", found.nodes[0].name, "--", "COMMAND")
     _say(arguments, f"\nNodes are not containers. In place of `docker exec`, run:\n\n    {command}")
 
 

@@ -66,6 +66,8 @@ COMMANDS: Mapping[str, tuple[str, str, Sequence[Option]]] = {
     ),
     "version": ("show_version", "print the version of kind that this program follows", ()),
 }
+SWITCHES = ("--retain", "--internal", "-A", "--all", "--all-clusters", "-q", "--quiet")
+TRUE, FALSE = ("1", "t", "T", "true", "True", "TRUE"), ("0", "f", "F", "false", "False", "FALSE")
 UNSUPPORTED = {
     "build": "nodes do not run from an image; `create cluster --image` selects the version",
     "completion": "use the completion script of kind itself",
@@ -99,11 +101,8 @@ def _overview() -> str:
 def _spelled_out(word: str) -> list[str]:
     """Rewrite `--switch=true` and `--switch=false`, which Go programs accept."""
     flag, _, value = word.partition("=")
-    if flag in ("--retain", "--internal", "--all", "--all-clusters", "--quiet") and value in (
-        "true",
-        "false",
-    ):
-        return [flag] if value == "true" else []
+    if flag in SWITCHES and value in (*TRUE, *FALSE):
+        return [flag] if value in TRUE else []
     return [word]
 
 

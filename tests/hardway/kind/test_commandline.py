@@ -44,6 +44,8 @@ def states(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
             {"images": ["a:1", "c:2"], "name": "b"},
         ),
         ("delete clusters -A", "delete_clusters", {"all": True, "names": []}),
+        ("delete clusters -A=1 -q=False -v=2 -v3", "delete_clusters", {"all": True, "quiet": False}),
+        ("export logs -n=a -- -out", "export_logs", {"folder": "-out", "name": "a"}),
         ("export logs --name a out", "export_logs", {"folder": "out"}),
     ],
 )
