@@ -7,9 +7,12 @@ embedded runtime starts a shim with it for each container. The numbers are those
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
+import errno
 import os
 import struct
+from collections.abc import Iterator
 
 CLONE_FS = 0x00000200
 CLONE_NEWNS = 0x00020000
@@ -39,6 +42,7 @@ ST_NODEV = 4
 ST_NOEXEC = 8
 
 PR_SET_PDEATHSIG = 1
+PR_GET_DUMPABLE = 3
 PR_SET_DUMPABLE = 4
 PR_SET_NAME = 15
 PR_CAPBSET_DROP = 24
@@ -52,11 +56,16 @@ _AT_RECURSIVE = 0x8000
 _OPEN_TREE_CLONE = 1
 _MOVE_MOUNT_F_EMPTY_PATH = 4
 _MOUNT_ATTR_IDMAP = 0x100000
+_FSPICK_CLOEXEC = 1
+_FSCONFIG_SET_FLAG = 0
+_FSCONFIG_CMD_RECONFIGURE = 7
 
 # These have the same number on all architectures, and no wrapper before glibc 2.36.
 _PIDFD_SEND_SIGNAL = 424
 _OPEN_TREE = 428
 _MOVE_MOUNT = 429
+_FSCONFIG = 431
+_FSPICK = 433
 _PIDFD_OPEN = 434
 _MOUNT_SETATTR = 442
 
@@ -127,6 +136,35 @@ def bind_idmapped(source: str, target: str, user_namespace: int) -> None:
         attach_mount(tree, target)
     finally:
         os.close(tree)
+
+
+def pick_file_system(target: str | os.PathLike[str]) -> int:
+    """Return a handle of the file system at a mount point (fspick(2)). No file can be opened through it."""
+    return _check(_libc.syscall(_FSPICK, _AT_FDCWD, _bytes(target), _FSPICK_CLOEXEC), f"fspick {target}")
+
+
+def remount_read_only(handle: int) -> None:
+    """Remount the result of `pick_file_system`, even if it has no mount point any more (fsconfig(2))."""
+    _check(_libc.syscall(_FSCONFIG, handle, _FSCONFIG_SET_FLAG, b"ro", None, 0), "fsconfig")
+    _check(_libc.syscall(_FSCONFIG, handle, _FSCONFIG_CMD_RECONFIGURE, None, None, 0), "fsconfig")
+
+
+@contextlib.contextmanager
+def file_access_as(number: int) -> Iterator[None]:
+    """Access files with this user and group ID, and without root's right to read all files (setfsuid(2))."""
+    groups, dumpable = os.getgroups(), _libc.prctl(PR_GET_DUMPABLE, 0, 0, 0, 0)
+    os.setgroups([])
+    group, user = _libc.setfsgid(number), _libc.setfsuid(number)
+    try:
+        # These calls report no error, but return the previous ID.
+        if (_libc.setfsgid(number), _libc.setfsuid(number)) != (number, number):
+            raise OSError(errno.EPERM, f"setfsuid {number}: {os.strerror(errno.EPERM)}")
+        yield
+    finally:
+        _libc.setfsuid(user)
+        _libc.setfsgid(group)
+        os.setgroups(groups)
+        _libc.prctl(PR_SET_DUMPABLE, dumpable, 0, 0, 0)  # a change of the IDs has reset it
 
 
 def unmount(target: str | os.PathLike[str], flags: int = 0) -> None:

@@ -2,6 +2,9 @@
 
 Any pod can mount its node's whole file system, so an entry belongs here only if programs on hosts need it,
 and if it holds nothing private on an ordinary machine. `named` adds the paths that a topology names.
+
+Of a listed folder, a host gets only what every user may read (`private`). The programs that hosts run, and
+the paths that the user has named, are shown whatever their mode, because `umask 077` makes them all private.
 """
 
 from __future__ import annotations
@@ -18,9 +21,10 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from componentbase import installed
+from componentbase import installed, mountinfo
 from deploy import ROOT
-from deploy.hosts.layers import is_below
+from deploy.hosts import private
+from deploy.hosts.layers import is_below, outermost, visible
 from deploy.hosts.programs import NODE_TOOLS
 from deploy.system import debs, invoker, packages, sources, statedir
 
@@ -92,6 +96,8 @@ class View:
     """What a host sees of the machine, at the same paths as on the machine.
 
     - `mounted` are folders and files. Like the keys of `links` and `texts`, they contain no symbolic links.
+    - `public` are those paths in `mounted` whose private entries are kept from the host. Of these,
+      `searched` maps the ones that get no filter to their private entries.
     - `texts` are small files in /etc, with the content that they had when the host started.
     - `followed` are single files that may be replaced, or be created, while the host runs. Each maps to its
       path without symbolic links.
@@ -99,6 +105,8 @@ class View:
     """
 
     mounted: frozenset[Path] = frozenset()
+    public: frozenset[Path] = frozenset()
+    searched: Mapping[Path, Collection[Path]] = field(default_factory=dict)
     links: Mapping[Path, Path] = field(default_factory=dict)
     texts: Mapping[Path, bytes] = field(default_factory=dict)
     followed: Mapping[Path, Path] = field(default_factory=dict)
@@ -106,14 +114,34 @@ class View:
 
     def including(self, paths: Iterable[Path]) -> View:
         """Return this view with those of `paths` that exist, and with the links that lead to them."""
+        view = self._with(paths)
+        inside = {path for path in view.mounted - self.mounted if is_below(path, self.public)}
+        # These need no mount of their own.
+        public = {path for path in inside if not self._obstacle(path) and not any(private.find(path))}
+        return replace(view, public=self.public | public)
+
+    def including_public(self, paths: Iterable[Path]) -> View:
+        """Return this view with the parts of `paths` that every user may read."""
+        view = self._with(path for path in paths if not private.is_private(os.path.realpath(path)))
+        return replace(view, public=self.public | (view.mounted - self.mounted))
+
+    def including_code(self, paths: Collection[Path]) -> View:
+        """Return this view with an installation, and with its private files only if some of them are code."""
+        tops = outermost({Path(os.path.realpath(path)) for path in paths} - self.public)
+        found = {top: list(private.find(top)) for top in tops}
+        if any(self._obstacle(top) or any(map(private.has_code, found[top])) for top in tops):
+            return self.including(paths)
+        return replace(self.including_public(paths), searched={**self.searched, **found})
+
+    def _with(self, paths: Iterable[Path]) -> View:
         mounted, links, texts = set(self.mounted), dict(self.links), dict(self.texts)
         for path in paths:
             if not os.access(path, os.R_OK):
                 continue
             real = _resolve(path, links)
-            if ETC not in real.parents or real.is_dir():
+            if ETC not in real.parents or real.is_dir() or is_below(real, mounted):
                 mounted.add(real)
-            elif real.stat().st_mode & 0o004 and not is_below(real, mounted):  # never a private setting
+            elif not private.is_private(real):
                 texts[real] = real.read_bytes()
         return replace(self, mounted=frozenset(mounted), links=links, texts=texts)
 
@@ -123,15 +151,39 @@ class View:
         view = self.including(folders)
         links, followed = dict(view.links), dict(view.followed)
         for path in set(paths) - folders:
-            if not is_below(real := _resolve(path, links), view.mounted):
+            if not is_below(real := _resolve(path, links), view.mounted) or view._obstacle(real):
                 followed[path] = real
         texts = {path: text for path, text in view.texts.items() if path not in followed.values()}
         return replace(view, links=links, followed=followed, texts=texts)
 
+    def searching(self, *, is_rootless: bool) -> View:
+        """Return this view with the private entries of the folders that cannot be filtered."""
+        mounts = visible(mountinfo.read())
+        searched = dict(self.searched)
+        for top in set(outermost(self.public)) - searched.keys():
+            holder = next((mount for mount in reversed(mounts) if top.is_relative_to(mount.place)), None)
+            if is_rootless and str(top) in SYSTEM and not os.access(top, os.W_OK):
+                searched[top] = ()  # the kernel already denies the private files of other users
+            elif is_rootless or (holder is not None and holder.kind in private.STACKED):
+                searched[top] = list(private.find(top))
+        return replace(self, searched=searched)
+
+    def hidden(self) -> set[Path]:
+        """Return the private entries to cover, including those in the way of a path that the host needs."""
+        whole = self.mounted - self.public
+        found = {path for paths in self.searched.values() for path in paths}
+        found.update(filter(None, map(self._obstacle, (*whole, *self.followed.values(), *self.links))))
+        return {path for path in found if not is_below(path.parent, whole)}
+
+    def _obstacle(self, path: Path) -> Path | None:
+        return private.on_the_way(path, self.public)
+
     def shows(self, path: Path) -> bool:
         """Return True if the host sees the machine's file or folder at this path."""
         real = Path(os.path.realpath(path))
-        return is_below(real, self.mounted) or real in (*self.texts, *self.followed.values())
+        if is_below(real, self.mounted - self.public) or real in (*self.texts, *self.followed.values()):
+            return True
+        return is_below(real, self.public) and not self._obstacle(real)
 
 
 def _resolve(path: Path, links: dict[Path, Path]) -> Path:
@@ -151,17 +203,19 @@ def _resolve(path: Path, links: dict[Path, Path]) -> Path:
 
 def for_all_hosts() -> View:
     """Return what every host sees: the system's programs, their settings, and Hardway with its Python."""
-    system = [*map(Path, SYSTEM), *(path for pattern in SETTINGS for path in _matches(ETC, pattern))]
+    settings = (path for pattern in SETTINGS for path in _matches(ETC, pattern))
+    system = [*map(Path, SYSTEM), *filter(private.is_reachable, settings)]
     system.append(Path(f"/boot/config-{os.uname().release}"))  # kubeadm and CNI plugins check it
     texts = {ETC / "hosts": LOCALHOST, ETC / "timezone": "Etc/UTC\n", **_accounts()}
     view = View(
         links={Path(path): Path(target) for path, target in LINKS.items()},
         texts={path: os.fsencode(text) for path, text in texts.items()},
-        bases=frozenset(Path(path).resolve() for path in ("/usr", sys.prefix, sys.base_prefix, ROOT)),
+        bases=frozenset(Path(path).resolve() for path in (sys.prefix, sys.base_prefix, ROOT)),
     )
-    view = view.including(
-        [*system, *_from_environment(), *_python(), *debs.folders(), installed.cni_folder()]
-    )
+    view = view.including_public([*system, *_from_variable("SSL_CERT_DIR", "*.[0-9]")])
+    view = view.including_code([*_python(), *_from_variable("LD_LIBRARY_PATH", "*.so*")])
+    unpacked = [debs.SHARED.parent] if sys.prefix != sys.base_prefix else []
+    view = view.including([*_ca_files(), *unpacked, *debs.folders(), installed.cni_folder()])
     view = view.including(_imported_from_elsewhere(view.mounted))
     found = [*map(shutil.which, PROGRAMS), installed.busybox()]
     return view.following([Path(program).absolute() for program in found if program])
@@ -171,24 +225,34 @@ def _matches(folder: Path, pattern: str) -> list[Path]:
     return [folder / name for name in glob.glob(pattern, root_dir=folder)]  # noqa: PTH207 - never raises
 
 
-def _from_environment() -> Iterator[Path]:
-    """Yield the CA certificates and the shared libraries that the hosts' inherited variables name."""
+def _folders(variable: str) -> list[Path]:
+    return [
+        folder for folder in map(Path, os.environ.get(variable, "").split(os.pathsep)) if folder.is_absolute()
+    ]
+
+
+def _from_variable(variable: str, pattern: str) -> Iterator[Path]:
+    """Yield the CA certificates or the shared libraries that a variable, which hosts inherit, names."""
+    for folder in _folders(variable):
+        is_dedicated = folder.name.startswith(("lib", "certs"))
+        yield from [folder] if is_dedicated else _matches(folder, pattern)
+
+
+def _ca_files() -> Iterator[Path]:
+    """Yield the CA certificates that the user has chosen, and that may be private because of the umask."""
     if bundle := installed.ca_bundle():
         yield bundle
-    for variable, pattern in (("SSL_CERT_DIR", "*.[0-9]"), ("LD_LIBRARY_PATH", "*.so*")):
-        for folder in map(Path, os.environ.get(variable, "").split(os.pathsep)):
-            if folder.is_absolute():
-                is_dedicated = folder.name.startswith(("lib", "certs"))
-                yield from [folder] if is_dedicated else _matches(folder, pattern)
+    for folder in filter(private.is_private, _folders("SSL_CERT_DIR")):
+        yield from _matches(folder, "*.[0-9]")
 
 
 def _python() -> Iterator[Path]:
     """Yield the interpreter, its libraries, and Hardway's packages without the rest of their checkout."""
-    yield Path(sys.executable)
+    yield from (Path(sys.executable), Path(os.__file__).parent)
     for prefix in {Path(sys.prefix), Path(sys.base_prefix)}:
         yield from (path for pattern in PYTHON for path in _matches(prefix, pattern))
     if sys.prefix != sys.base_prefix:
-        yield from (Path(sys.prefix, "bin"), debs.SHARED.parent)
+        yield Path(sys.prefix, "bin")
     for entry in {ROOT, *(Path(entry) for entry in sys.path if entry)}:
         if entry.name in ("site-packages", "dist-packages"):
             yield entry

@@ -410,7 +410,7 @@ def start_hosts(
     warn: Callable[[str], None],
 ) -> None:
     """Start all hosts in `plans` in parallel. Raises HostError or NetworkError."""
-    common = allowlist.for_all_hosts()
+    common = allowlist.for_all_hosts().searching(is_rootless=rootless.inside())
     common = common.following(companions.of(common.followed))
     plans = [_with_machine_files(plan, topology, common) for plan in plans]
     for plan in plans:

@@ -28,13 +28,13 @@ from pathlib import Path
 import deploy
 from componentbase import linux, mountinfo
 from componentbase.mountinfo import Mount
-from deploy.hosts import allowlist, layers, sysfs
+from deploy.hosts import allowlist, layers, private, sysfs
 from deploy.hosts.allowlist import ETC, View
 from deploy.hosts.followed import FollowedFiles, make_read_only
 from deploy.hosts.layers import ROOT, Layer, Way
 from deploy.system import statedir
 
-DEV = Path("/dev")
+DEV, USR = Path("/dev"), Path("/usr")
 # The mount point of the machine's tree while the host's tree is being assembled.
 MACHINE = Path("/run/machine")
 QUIET = linux.MS_NOSUID | linux.MS_NODEV
@@ -53,13 +53,15 @@ class Tree:
     """A host's mounted file tree, which pid 1 keeps in sync with the machine's.
 
     `table` is an open descriptor of the machine's mount table. `overlays` maps each mount of an overlay to
-    its device, and `origins` maps each path to the machine's mount behind it.
+    its device, and `origins` maps each path to the machine's mount behind it. `filters` lie below the
+    overlays of the public folders.
     """
 
     table: int
     files: FollowedFiles
     overlays: dict[Path, int] = field(default_factory=dict)
     origins: dict[Path, Mount] = field(default_factory=dict)
+    filters: list[private.Filter] = field(default_factory=list)
 
     @classmethod
     def of_machine(cls) -> Tree:
@@ -91,6 +93,9 @@ class Tree:
                 if is_due and not os.statvfs(path).f_flag & os.ST_RDONLY:
                     linux.mount("none", path, flags=linux.MS_REMOUNT)
                     done.add(device)
+        for each in self.filters:  # after the overlays, whose cached names are in use here
+            with contextlib.suppress(OSError):
+                each.refresh()
         with contextlib.suppress(OSError, RuntimeError):  # a host that cannot start a thread must go on
             self.files.refresh()
 
@@ -103,6 +108,10 @@ class Tree:
                 self.overlays.pop(path, None)
                 with contextlib.suppress(OSError):
                     linux.unmount(path, linux.MNT_DETACH)
+        for each in list(self.filters):
+            if (each.origin.number, each.origin.device) not in present:
+                self.filters.remove(each)
+                os.close(each.handle)
 
 
 @dataclass
@@ -119,6 +128,7 @@ class Builder:
     in_user_namespace: bool
     say: Callable[[str], None]
     _uppers: set[Path] = field(default_factory=set)
+    _covered: set[Path] = field(default_factory=set)
 
     def build(self, view: View, binds: Mapping[str, Bind], copies: Mapping[Path, Path]) -> None:
         """Mount the tree with `view` and `binds` in it, and make it the root. Raises OSError.
@@ -130,12 +140,18 @@ class Builder:
         table = self.tree.machine()
         bound = {Path(path): Bind(bind.source.resolve(), bind.writable) for path, bind in binds.items()}
         states = allowlist.state_folders(self.base.parents[1])
-        closed = self._closed(view, states)
-        planned = self._plan(table, view, closed)
+        self._covered = self._closed(view, states)
+        filtered, others = self._plan(table, view)
+        planned = [*filtered, *others]
         for path in bound if self.in_user_namespace else ():
             self._open_way(path.parent, view)
-        parts = self._parts(planned) | {path: Bind(self._new_folder()) for path in closed}
-        links = {path: to for path, to in view.links.items() if not layers.is_below(path, view.mounted)}
+        parts = self._parts(planned, {layer.lower for layer in filtered})
+        parts |= {path: self._cover(path) for path in self._covered - parts.keys()}
+        links = {
+            path: target
+            for path, target in view.links.items()
+            if not layers.is_below(path, view.mounted) or layers.is_below(path, self._covered)
+        }
         new = self._new_system(view, links)
         parts[ETC] = Bind(self._overlay(new / "etc", self.base / "etc", self.base / "etc-work"))
         root = self._overlay(new, self._upper(ROOT), self._work(ROOT))
@@ -143,7 +159,7 @@ class Builder:
         self._enter(root)
         self._mount_kernel(table, devices)
         self._attach_parts(parts, {layer.path: layer.mount for layer in planned}, bound)
-        _restore_links(links, bound)
+        _restore_links(links, bound, self._covered)
         for path, part in copied.items():
             # The mount point would be created in a folder of the machine.
             if not layers.is_below(path, bound):
@@ -159,24 +175,42 @@ class Builder:
 
     # -- while the machine's tree is the root -------------------------------------------------------------
 
-    def _closed(self, view: View, states: Collection[Path]) -> list[Path]:
-        """Return the state folders, and the checkout, that are inside a listed folder such as /usr/share."""
-        private = {*states, *([deploy.ROOT] if statedir.is_checkout() else [])}
-        return [
+    def _closed(self, view: View, states: Collection[Path]) -> set[Path]:
+        """Return the state folders, the checkout and the private entries that are inside a listed folder."""
+        closed = {*states, *([deploy.ROOT] if statedir.is_checkout() else []), *view.hidden()}
+        return {
             path
-            for path in layers.outermost(private, view.mounted)
+            for path in layers.outermost(closed, view.mounted)
             if layers.is_below(path.parent, view.mounted)
-        ]
+        }
 
-    def _plan(self, table: Sequence[Mount], view: View, closed: Collection[Path]) -> list[Layer]:
-        """Plan the layers, with smaller overlays if the kernel refuses a folder that has submounts."""
-        tops = layers.outermost(view.mounted, closed)
+    def _plan(self, table: Sequence[Mount], view: View) -> tuple[list[Layer], list[Layer]]:
+        """Plan the layers that need a filter, and the others.
+
+        The overlays are smaller if the kernel refuses a folder that has submounts.
+        """
+        whole = layers.outermost(view.mounted - view.public, self._covered)
+        public = [
+            top for top in layers.outermost(view.public, self._covered) if not layers.is_below(top, whole)
+        ]
+        filtered = [top for top in public if top not in view.searched]
         # Older kernels refuse an upper layer inside the lower layer.
         apart = self.base.parents if _kernel() < (5, 13) else ()
-        folders = {*tops, *view.bases}
+        folders = {*public, *whole, *view.bases, USR}
         has_submounts = any(layers.is_below(mount.place.parent, folders) for mount in table)
         is_restricted = bool(apart) or (has_submounts and not self._may_overlay_submounts())
-        return layers.plan(table, tops, view.bases, _entries if is_restricted else None, apart)
+
+        def plan(tops: Sequence[Path], bases: Collection[Path]) -> list[Layer]:
+            planned = layers.plan(table, tops, bases, _entries if is_restricted else None, apart)
+            return [layer for layer in planned if _is_exposed(layer.path, tops, self._covered)]
+
+        def is_public(layer: Layer) -> bool:
+            return not private.on_the_way(layer.path, public) and not layers.is_below(layer.path, whole)
+
+        behind_filter = list(filter(is_public, plan(filtered, [USR])))
+        bases = {USR, *view.bases} - {layer.lower for layer in behind_filter}
+        searched = filter(is_public, plan([top for top in public if top in view.searched], bases))
+        return behind_filter, [*searched, *plan(whole, bases)]
 
     def _may_overlay_submounts(self) -> bool:
         try:
@@ -274,13 +308,15 @@ class Builder:
             linux.mount("overlay", place, "overlay", data=",".join(options))
         return place
 
-    def _parts(self, planned: Sequence[Layer]) -> dict[Path, Bind]:
+    def _parts(self, planned: Sequence[Layer], to_filter: Collection[Path]) -> dict[Path, Bind]:
         """Prepare the mount for each layer: an overlay if possible, or else a read-only bind mount."""
         parts: dict[Path, Bind] = {}
         overlaid: dict[Path, list[Layer]] = {}
         for layer in planned:
-            if layer.way is Way.READ_ONLY or not os.path.isdir(layer.path):  # noqa: PTH112 - may be closed
-                parts[layer.path] = Bind(layer.path, writable=False)
+            is_folder = os.path.isdir(layer.path)  # noqa: PTH112 - may be closed
+            if layer.way is Way.READ_ONLY or not is_folder:
+                source = self._filtered([layer]) if is_folder and layer.lower in to_filter else layer.path
+                parts[layer.path] = Bind(source, writable=False)
                 continue
             # Overlays that copy up the same parent folder would conflict, so all of those are created first.
             with contextlib.suppress(NotADirectoryError):
@@ -289,14 +325,33 @@ class Builder:
         # Mount inner layers first, because the kernel warns about an upper layer inside one that is in use.
         for lower, group in sorted(overlaid.items(), key=lambda item: item[0], reverse=True):
             is_open = group[0].way is Way.COVERED and os.access(lower, os.X_OK)
+            source = self._filtered(group) if is_open and lower in to_filter else lower
             try:
-                below = lower if is_open else self._skeleton(lower)
-                top = self._overlay(below, self._stored(lower), self._work(lower))
-                parts |= {layer.path: Bind(top / layer.path.relative_to(lower)) for layer in group}
+                below = source if is_open else self._skeleton(lower)
+                top, writable = self._overlay(below, self._stored(lower), self._work(lower)), True
             except OSError as error:
                 self.say(f"{lower} is read-only on this host: {error.strerror}")
-                parts |= {layer.path: Bind(layer.path, writable=False) for layer in group}
+                top, writable = source, False
+            parts |= {layer.path: Bind(top / layer.path.relative_to(lower), writable) for layer in group}
         return parts
+
+    def _filtered(self, group: Sequence[Layer]) -> Path:
+        """Return the layers' lower folder behind a filter. If that fails, cover their private entries."""
+        lower, place = group[0].lower, self._new_folder()
+        try:
+            self.tree.filters.append(private.Filter.mount(lower, group[0].mount, place))
+        except OSError:
+            self._covered.update(path for layer in group for path in private.find(layer.path))
+            return lower
+        return place
+
+    def _cover(self, path: Path) -> Bind:
+        """Return an empty folder or file to mount over `path`."""
+        folder = self._new_folder()
+        if os.path.isfile(path):  # noqa: PTH113 - may be closed
+            (folder / "empty").touch()
+            return Bind(folder / "empty")
+        return Bind(folder)
 
     def _copies(self, copies: Mapping[Path, Path]) -> dict[Path, Bind]:
         """Mount an overlay for each folder. Unlike symlinks, its files can be overwritten by a container."""
@@ -390,15 +445,21 @@ class Builder:
             self.tree.origins[path] = origin
 
 
+def _is_exposed(path: Path, tops: Collection[Path], covered: Collection[Path]) -> bool:
+    """Return False for a mount or an entry that is below one of `tops`, but inside a covered folder."""
+    return next(each for each in (path, *path.parents) if each in tops or each in covered) in tops
+
+
 def _shared(binds: Collection[Path]) -> list[Path]:
     """Return the bind mounts in which no mount point may be created. Python may be installed in /var/lib."""
     return [path for path in binds if str(path) not in allowlist.FOLDERS or path.parent != Path("/var")]
 
 
-def _restore_links(links: Mapping[Path, Path], binds: Collection[Path]) -> None:
+def _restore_links(links: Mapping[Path, Path], binds: Collection[Path], covered: Collection[Path]) -> None:
     """Create the links that the host's own mounts have covered, such as those of a Python in /tmp."""
+    mounts = ("/tmp", "/run", "/var/lib", *covered)
     for link, target in links.items():
-        if layers.is_below(link, ("/tmp", "/run", "/var/lib")) and not layers.is_below(link, _shared(binds)):
+        if layers.is_below(link, mounts) and not layers.is_below(link, _shared(binds)):
             with contextlib.suppress(OSError):
                 link.parent.mkdir(parents=True, exist_ok=True)
                 link.symlink_to(target)

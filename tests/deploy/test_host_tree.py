@@ -161,6 +161,68 @@ def test_a_host_follows_the_machine(machine: Machine) -> None:
     eventually(lambda: "usb" not in machine.on("worker-0", "cat /proc/1/mountinfo"))
 
 
+# Replaces two listed folders with the user's own, on a disk or on an overlay as in a container.
+LISTED = f"""
+cd {TOP}; mkdir share certs lower work; chown "$0:$0" share certs
+mount --bind certs /etc/ssl/certs
+[ "$1" = overlay ] || exec mount --bind share /usr/local/share
+mount -t overlay -o lowerdir=lower,upperdir=share,workdir=work overlay /usr/local/share
+"""
+PRIVATE = """
+for folder in /usr/local/share /etc/ssl/certs; do
+    cd $folder; mkdir -p open closed searchable
+    for file in open/public open/owner open/group closed/inner closed/named searchable/inner; do
+        echo $file > $file
+    done
+    chmod 600 open/owner closed/named; chmod 640 open/group; chmod 700 closed; chmod 711 searchable
+    ln -s open/owner link
+done
+"""
+READ_ALL = "for folder in /usr/local/share /etc/ssl/certs; do cat $folder/link $folder/*/* || true; done"
+
+
+@pytest.mark.parametrize("below", ["disk", "overlay"])
+def test_a_host_reads_no_private_file_of_a_listed_folder_unless_it_is_named(
+    machine: Machine, below: str
+) -> None:
+    elsewhere.run([*machine.front, "sh", "-ec", LISTED, machine.sh("id -u").strip(), below])
+    machine.sh(PRIVATE)
+    machine.bare("up", "worker-0")
+    assert machine.on("worker-0", READ_ALL).split() == ["open/public"] * 2
+    own = "cd /usr/local/share; umask 077; echo own > own; cat own"
+    assert machine.on("worker-0", own) == "own\n"
+    machine.name("/etc/ssl/certs/closed/named", "/usr/local/share/searchable")
+    machine.bare("up", "worker-1")
+    seen = machine.on("worker-1", READ_ALL).split()
+    assert seen == ["open/public", "searchable/inner", "closed/named", "open/public"]
+
+
+@pytest.mark.parametrize("machine", [0], indirect=True)
+def test_a_host_follows_a_listed_folder_without_its_new_private_files(machine: Machine) -> None:
+    elsewhere.run([*machine.front, "sh", "-ec", LISTED, "0", "disk"])
+    machine.bare("up", "worker-0")
+    assert machine.on("worker-0", f"test ! -e /etc/ssl/certs/open; {READ_ALL}") == ""
+    machine.sh(PRIVATE)
+    assert machine.on("worker-0", READ_ALL).split() == ["open/public"] * 2
+    machine.sh("cd /etc/ssl/certs/open; echo second > saved; mv saved public")
+    assert machine.on("worker-0", READ_ALL).split() == ["open/public", "second"]
+
+
+@pytest.mark.parametrize("umask", ["022", "077"])
+def test_the_private_files_of_a_python_are_shown_only_if_it_was_installed_privately(
+    machine: Machine, umask: str
+) -> None:
+    venv, libraries = f"{TOP}/home/venv", sysconfig.get_path("purelib")
+    machine.sh(
+        f"umask {umask}; {sys.executable} -m venv --without-pip {venv}; cd {venv}/lib/python*/site-packages; "
+        f"printf '%s\\n' {libraries} {elsewhere.ROOT} > hardway.pth; echo data > data; chmod 600 data"
+    )
+    machine.python = f"{venv}/bin/python"
+    machine.bare("up", "worker-0")
+    seen = machine.on("worker-0", f"python -c 'import kubelet'; cat {venv}/lib/python*/site-packages/data")
+    assert seen == ("data\n" if umask == "077" else "")
+
+
 def test_a_share_is_read_only_unless_the_topology_says_otherwise(machine: Machine) -> None:
     machine.share(
         {"folder": "link", "at": "/usr/share/project"},
