@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from deploy.bringup.finding import Result
@@ -22,6 +22,7 @@ from hardway.chaos.targets import CHOICE_TIMEOUT
 # A network failure in the testbed never excuses these checks, or the checks in `ALWAYS_CHECKED`.
 NEVER_EXCUSED_BY_NETWORK = ("no-quorum-no-write", "backups-complete")
 NEED_OTHER_HOSTS = (*MAINTENANCE, "replace-member", "restore", "stall")
+INJECTABLE = "the cluster was in a state that allowed each fault, such as having a leader to kill"
 
 
 @dataclass(frozen=True)
@@ -143,19 +144,34 @@ def _watches(run: Run, wrong: list[Violation]) -> list[str]:
 
 
 def _bound_once(run: Run, wrong: list[Violation]) -> list[str]:
-    nodes: dict[str, list[str]] = {}
-    for _, uid, node in sorted(run.bindings):
-        seen = nodes.setdefault(uid, [])
-        if node not in seen:
-            seen.append(node)
+    nodes = _nodes_of_pods(run)
     return [f"pod {uid}: bound to {', then '.join(seen)}" for uid, seen in nodes.items() if len(seen) > 1]
 
 
+def _nodes_of_pods(run: Run) -> dict[str, list[str]]:
+    """Return the nodes on which each pod was seen. The watch of etcd misses pods that were bound earlier."""
+    watched = [(uid, node) for _, uid, node in sorted(run.bindings)]
+    listed = [pair for look in run.service.looks for pair in (look.nodes or {}).items()]
+    nodes: dict[str, list[str]] = {}
+    for uid, node in dict.fromkeys([*pods.first_pods(run).items(), *watched, *listed]):
+        nodes.setdefault(uid, []).append(node)
+    return nodes
+
+
+def _failures(run: Run, strikes: Iterable[Strike]) -> dict[str, Interval]:
+    return {f"{each} at {each.asked - run.start:.1f} s: {each.error}": _attempt(each) for each in strikes}
+
+
+def _prevented_by_cluster(run: Run) -> dict[str, Interval]:
+    """Return the faults that could not be injected, unless another fault or the machine explains that."""
+    failed = (each for each in run.strikes if not each.has_happened)
+    return _failures(
+        run, (each for each in failed if not _is_left_out(run, each) and not _never_happened(run, each))
+    )
+
+
 def _recovered(run: Run) -> Outcome:
-    late = {}
-    for strike in run.strikes:
-        if strike.error and not _is_left_out(run, strike) and not _never_happened(run, strike):
-            late[f"{strike} at {strike.asked - run.start:.1f} s: {strike.error}"] = _attempt(strike)
+    late = _failures(run, (each for each in run.strikes if each.error and each.has_happened))  # not undone
     recovery = Interval(run.healed, run.end)
     if run.lacking:
         late[f"not recovered: {run.lacking}"] = recovery
@@ -172,9 +188,10 @@ def _attempt(strike: Strike) -> Interval:
 def _never_happened(run: Run, strike: Strike) -> bool:
     """Return True if a fault could not be injected because of the test machine rather than the cluster.
 
-    The cluster is responsible if, for example, etcd has no leader to target or a drain fails.
+    The cluster is responsible if, for example, etcd has no leader to target or a drain fails. A generated
+    scenario has no excuse, so that a search reports the seed.
     """
-    if strike.has_happened or run.simulated:
+    if strike.has_happened or run.scenario.name == GENERATED:
         return False
     needs_only_the_machine = bool(strike.targets) and strike.fault not in NEED_OTHER_HOSTS
     return needs_only_the_machine and not _is_left_out(run, strike)
@@ -239,6 +256,7 @@ def _missing_evidence(run: Run) -> dict[str, str]:
         "acknowledged": (run.etcd_writes() or run.counters.writes, "no write was acknowledged"),
         "linearizable": (has_response, "no request got a response"),
         "watches": (has_event, "no watch of etcd received an event"),
+        "bound-once": (_nodes_of_pods(run), "no pod was seen on a node"),
     }
     return {check: reason for check, (found, reason) in evidence.items() if not found}
 
@@ -257,9 +275,9 @@ def _check_scenario(run: Run) -> Iterator[CheckResult]:
         if check in ALWAYS_CHECKED:
             violations = tuple(ALWAYS_CHECKED[check](run, wrong))
             why_not = "" if violations else _missing_evidence(run).get(check, "")
-            # It is no gap if no pod was scheduled during the run, but the check has not held either.
-            judged = 0 if check == "bound-once" and not run.bindings else None
-            yield CheckResult(check, ALWAYS[check], violations, judged, why_not_judged=why_not)
+            yield CheckResult(check, ALWAYS[check], violations, why_not_judged=why_not)
+    if prevented := _prevented_by_cluster(run):
+        yield _result(run, "injectable", INJECTABLE, Outcome.from_deadlines(prevented, len(prevented)))
     yield replace(_result(run, "recovered", ALWAYS["recovered"], _recovered(run)), judged=None)
     outages = timeline(run)
     for check in run.scenario.expect:
@@ -277,7 +295,7 @@ def _result(run: Run, check: str, meaning: str, outcome: Outcome) -> CheckResult
         return CheckResult(check, meaning, (), 0, why_not_judged=seen, cpu_shortage=shortages[seen])
     if violations and (during := outcome.late.get(violations[0])):
         return CheckResult(check, meaning, violations, outcome.judged, at=during.end)
-    why_not = "" if outcome.judged or violations else outcome.why_none
+    why_not = "" if outcome.judged or violations else outcome.why_none or "the run had no case for it"
     return CheckResult(check, meaning, violations, outcome.judged, why_not_judged=why_not)
 
 
@@ -295,12 +313,12 @@ def _why_no_verdict(run: Run, results: Sequence[CheckResult]) -> str:
 
 
 def decide(run: Run) -> Evaluation:
-    """Run all checks of the scenario. For a simulated run, append the results of the simulation's judges."""
+    """Run all checks of the scenario. For a simulated run, append the simulation's rules that had a case."""
     if run.could_not_start:
         reasons = [f"the run could not start: {run.broken}", cpu.shortage(run, Interval(0.0, math.inf))]
         return Evaluation((), Back({}), 0.0, no_verdict="; ".join(filter(None, reasons)))
-    judged = run.simulated.results if run.simulated else []
-    results = (*_check_scenario(run), *judged)
+    rules = run.simulated.results if run.simulated else []
+    results = (*_check_scenario(run), *(rule for rule in rules if rule.judged != 0 or rule.violations))
     first = min((strike.asked for strike in run.strikes), default=run.start)
     gap = longest_gap(run.etcd_acknowledged(), first, max(run.end, first))
     rollout = run.rollout.parts if "rolls-out" in run.scenario.expect else {}

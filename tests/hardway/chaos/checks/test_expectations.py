@@ -13,7 +13,18 @@ from hardway.chaos.checks.deployments import Look
 from hardway.chaos.checks.etcd.history import Event
 from hardway.chaos.checks.etcd.model import Response
 from hardway.chaos.checks.expectations import back, decide
-from hardway.chaos.checks.record import NOT_UNDONE, Backup, CpuSample, Reign, Run, Sample, Simulated, leaders
+from hardway.chaos.checks.record import (
+    NOT_UNDONE,
+    Backup,
+    CheckResult,
+    CpuSample,
+    Reign,
+    Run,
+    Sample,
+    Simulated,
+    leaders,
+)
+from hardway.chaos.scenarios.schema import GENERATED
 from tests.hardway.chaos import runs
 
 
@@ -189,15 +200,43 @@ def test_a_fault_that_another_one_prevents_is_no_violation(
     name: str, targets: str, other: tuple[str, str], is_left_out: bool
 ) -> None:
     run = runs.good(expect=())
-    run.simulated = Simulated()
+    run.scenario, run.simulated = replace(run.scenario, name=GENERATED), Simulated()
     runs.fault(run, *other, 6.0, 9.0)
     runs.fault(run, name, targets, 8.0, 8.0).error = "it has failed"
     evaluation = decide(run)
-    assert (len(evaluation.left_out), evaluation.violated) == ((1, []) if is_left_out else (0, ["recovered"]))
+    assert (len(evaluation.left_out), evaluation.violated) == (
+        (1, []) if is_left_out else (0, ["injectable"])
+    )
 
 
-def test_a_fault_that_the_machine_could_not_inject_gives_no_verdict() -> None:
+def test_a_fault_that_could_not_be_undone_is_a_failure_to_recover() -> None:
+    run = runs.good(expect=())
+    run.strikes[0].error = f"{NOT_UNDONE}: nft: no"
+    assert decide(run).violated == ["recovered"]
+
+
+def test_pods_that_were_bound_before_the_watch_began_are_judged() -> None:
+    run = runs.good(expect=())
+    run.bindings = []
+    assert decide(run).passed
+    run.bindings = [(104, "p2", "w1")]
+    assert broken_checks(run) == {"bound-once": "pod p2: bound to w0, then w1"}
+    run.bindings, run.service.looks = [], []
+    assert "bound-once" in [each.check for each in decide(run).not_judged]
+
+
+def test_a_rule_of_the_simulation_without_a_case_is_left_out() -> None:
+    run = runs.good(expect=())
+    run.simulated = Simulated(results=[CheckResult("idle", "", judged=0), CheckResult("busy", "", judged=3)])
+    evaluation = decide(run)
+    assert evaluation.passed
+    assert [each.check for each in evaluation.results if each.judged is not None] == ["busy"]
+
+
+@pytest.mark.parametrize("simulated", [None, Simulated()])
+def test_a_fault_that_the_machine_could_not_inject_gives_no_verdict(simulated: Simulated | None) -> None:
     run = runs.good()
+    run.simulated = simulated
     run.strikes[0].error = "nft: no"
     evaluation = decide(run)
     assert (evaluation.no_verdict, evaluation.violations) == (

@@ -158,7 +158,7 @@ def test_the_daemon_that_should_have_acted_is_shown_with_its_last_log_lines():
 
 def test_a_rule_that_judged_nothing_has_not_held():
     page = failed_page(Journal(), Violation("rule", "wrong", at=runs.good().start + 50.0001))
-    assert "that held: 1<" in page and "no cases to check: 1<" in page and "7 judged, 2 excused" in page
+    assert "that held: 1<" in page and "no case for them: 1<" in page and "7 judged, 2 excused" in page
     assert "--stop-at 50.001s" in page
     assert ">50 s</text>" in page  # the chart reaches the violation
 

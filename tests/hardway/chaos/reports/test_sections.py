@@ -109,7 +109,8 @@ def test_a_simulated_run_folds_the_rules_that_held_and_lists_what_the_user_did()
     text = shown(*run.simulated.results, run=run)
     assert (
         "s. ✗ other it holds it is wrong Other Kubernetes guarantees that held: 1 "
-        "✓ rule it holds Rules with no cases to check: 1 \N{EN DASH} idle never" in text
+        "✓ rule it holds Rules that were left out, because this run had no case for them: 1 "
+        "\N{EN DASH} idle never" in text
     )
     assert "User actions during the run 1.0 s scale 4.4 s partition c0 --for 5s" in text
 
