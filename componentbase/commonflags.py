@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import sys
-from urllib.parse import urlsplit
 
+from apimachinery.userfiles.urls import is_url
 from componentbase import features, gates, log
 from componentbase.flags import Flags
 
@@ -68,9 +68,7 @@ def add_master(flags: Flags) -> None:
 
 
 def _check_server(text: str) -> None:
-    url = urlsplit(text if "://" in text else f"http://{text}")
-    # Reading the port raises ValueError if it is no number.
-    if text and (url.scheme not in ("http", "https") or not url.hostname or url.port == 0):
+    if text and not is_url(text if "://" in text else f"http://{text}"):
         raise ValueError("must be a URL, such as https://127.0.0.1:6443, or a host:port pair")
 
 

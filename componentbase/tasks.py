@@ -19,7 +19,7 @@ import uvloop
 from componentbase import stacks, tracing
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock, until_beat
-from componentbase.failures import is_unforeseen
+from componentbase.failures import explain, is_unforeseen
 from componentbase.orderedset import OrderedSet
 
 log = logging.getLogger(__name__)
@@ -116,17 +116,18 @@ def _give_up(grace: float) -> None:
 def _log_failure(error: BaseException) -> None:
     """Log each exception of a group by itself, since they name the cause.
 
-    An OSError is for the user to mend: a file, an address or a kubeconfig cannot be used. It gets one line,
-    without a traceback.
+    A problem that the user can fix, such as an unusable file or address, gets one line without a traceback.
     """
     if isinstance(error, BaseExceptionGroup):
         for each in error.exceptions:
             _log_failure(each)
         return
-    if isinstance(error, OSError):
-        log.error("%s", error)
-        return
-    log.error("%s: %s", type(error).__name__, error, exc_info=None if isinstance(error, Exit) else error)
+    if isinstance(error, Exit):
+        log.error("%s: %s", type(error).__name__, error)
+    elif (message := explain(error)) is not None:
+        log.error("%s", message, exc_info=error if log.isEnabledFor(logging.DEBUG) else None)
+    else:
+        log.error("%s: %s", type(error).__name__, error, exc_info=error)
 
 
 @contextlib.asynccontextmanager

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import dataclasses
 import logging
 import re
 from collections.abc import Mapping
@@ -10,13 +11,13 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlsplit
 
 import yaml
 
 from apimachinery.userfiles.nodes import Invalid, Node, located, reading
 from apimachinery.userfiles.shapes import Anything, Field, ListOf, Record, Shape, Switch, Text, suggestion
 from apimachinery.userfiles.text import decoded
+from apimachinery.userfiles.urls import is_host, is_url
 
 log = logging.getLogger(__name__)
 
@@ -43,6 +44,7 @@ class Kubeconfig:
     cert_file: Path | None = None
     key_file: Path | None = None
     token_file: Path | None = None
+    origin: str = dataclasses.field(default="", compare=False)  # the kubeconfig's own path, for messages
 
     @property
     def user_files(self) -> tuple[Path, ...]:
@@ -204,15 +206,18 @@ def _current(root: Node, base: Path, file: Path | str = "", chosen: str = "", se
     credentials = _credentials(user)
     if not (server := server or cluster.fields["server"]):
         raise cluster.invalid("server", "must be set")
-    if not _is_url(server):
+    if not is_url(server):
         raise cluster.invalid("server", f"{server!r} is not a URL such as https://HOST:6443")
     proxy = cluster.fields["proxy-url"] or ""
     if proxy and not re.match(r"http://[^/]", proxy):
         raise cluster.invalid("proxy-url", "only http:// proxies are supported")
-    if proxy and not _is_url(proxy):  # the message omits it, because it may contain a password
+    if proxy and not is_url(proxy):  # the message omits it, because it may contain a password
         raise cluster.invalid("proxy-url", "is not a URL such as http://HOST:3128")
+    if (name := cluster.fields["tls-server-name"]) and not is_host(name):
+        raise cluster.invalid("tls-server-name", f"{name!r} is not a host name")
     return replace(
         credentials,
+        origin=str(file),
         server=server.rstrip("/"),
         ca_pem=cluster.data("certificate-authority"),
         insecure=bool(cluster.fields["insecure-skip-tls-verify"]),
@@ -223,25 +228,19 @@ def _current(root: Node, base: Path, file: Path | str = "", chosen: str = "", se
     )
 
 
-def _is_url(text: str) -> bool:
-    try:
-        parts = urlsplit(text)
-        host, _port = (parts.hostname or "").encode("idna"), parts.port
-    except ValueError:
-        return False
-    return parts.scheme in ("http", "https") and bool(host) and text.isprintable() and " " not in text
-
-
 def _credentials(user: _Entry) -> Kubeconfig:
     for field in UNSUPPORTED.split():
         if user.fields[field]:
             raise user.invalid(field, "not supported")
     token_file = None if user.fields["token"] else user.fields["tokenFile"]
+    token = user.fields["token"] or decoded(user.file("tokenFile") or b"").strip()
+    if not token.isascii() or not token.strip().isprintable():
+        raise user.invalid("tokenFile" if token_file else "token", "must be one line of ASCII characters")
     return Kubeconfig(
         server="",
         cert_pem=user.data("client-certificate"),
         key_pem=user.data("client-key"),
-        token=user.fields["token"] or decoded(user.file("tokenFile") or b"").strip() or None,
+        token=token.strip() or None,
         cert_file=user.source("client-certificate"),
         key_file=user.source("client-key"),
         token_file=user.base / token_file if token_file else None,
