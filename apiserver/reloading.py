@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Callable
 from apiserver.auth.jwksmetrics import server_id_hash
 from componentbase import metrics, tasks, tlsutil
 from componentbase.backoff import Backoff
+from componentbase.log import Lasting
 
 logger = logging.getLogger("apiserver.reloading")
 
@@ -33,6 +34,7 @@ class Followed:
         self._content = tlsutil.read_files(files)
         self._backoff = Backoff(FIRST_RETRY_SECONDS, MAX_RETRY_SECONDS)
         self._retry_at = math.inf
+        self._problem, self._problems = "", Lasting(logger)
         _publish_hash(what, self._content)
 
     async def run(self) -> None:
@@ -47,12 +49,14 @@ class Followed:
             self._content = content
             self._backoff.reset()
         elif now() < self._retry_at:
+            self._log_problem()
             return
-        self._retry_at = math.inf
+        self._retry_at, self._problem = math.inf, ""
         try:
             await self._apply()
         except Exception as error:  # whatever is in the file, it must not stop a running server
-            logger.error("failed to reload %s", self._what, extra={"err": error})
+            self._problem = str(error) or type(error).__name__
+            self._log_problem()
             _count_reload(self._what, "failure")
             if isinstance(error, ConnectionError):  # the file names a server that may come up later
                 # The wait for the next look is a part of the delay.
@@ -61,6 +65,10 @@ class Followed:
             logger.info("reloaded %s", self._what, extra={"files": ",".join(self._files)})
             _count_reload(self._what, "success")
             _publish_hash(self._what, content)
+
+    def _log_problem(self) -> None:
+        if self._problem:
+            self._problems.error(f"failed to reload {self._what}", err=self._problem)
 
 
 class Reloader:

@@ -17,6 +17,7 @@ from clusterdns.corefile import Settings
 from clusterdns.status import CorefileStatus, InForce, record_events
 from componentbase import flags, log, tasks, version, wellknown
 from componentbase.clock import Clock, RealClock
+from componentbase.log import Lasting
 from kubeclient.rest import NotInCluster, RestClient
 
 logger = logging.getLogger("clusterdns.coredns")  # also when it runs as `__main__`
@@ -142,6 +143,7 @@ class _Loader:
         self._status = status
         self._present = Settings([], {})
         self._failed: Settings | None = None  # an attempt can close a port for a moment, so it is made once
+        self._refusal, self._problems = "", Lasting(logger)
 
     async def start(self) -> None:
         """Serve the file, or else its last good copy, or else the add-on's default. Raises OSError."""
@@ -181,6 +183,7 @@ class _Loader:
                 self._source.load, None if self._present.reload else self._present.text
             )
             if found == self._failed:
+                self._problems.error(self._refusal)
                 return
             if found != self._present:
                 await self._replace(found)
@@ -188,7 +191,8 @@ class _Loader:
             # A timeout is the API server's fault, so the same file may work later.
             self._failed = None if isinstance(error, TimeoutError) else found
             metrics.failed_reloads.inc()
-            logger.error("Corefile changed but reload failed: %s", error)
+            self._refusal = f"Corefile changed but reload failed: {error}"
+            self._problems.error(self._refusal)
             self._refuse(error)
         else:
             self._failed = None

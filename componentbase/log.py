@@ -121,17 +121,34 @@ class Limited:
 
     PERIOD, TEXTS = 10.0, 10
 
-    def __init__(self, logger: logging.Logger, now: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, logger: logging.Logger, now: Callable[[], float] | None = None) -> None:
         self._logger, self._now = logger, now
         self._until = float("-inf")
         self._logged: set[str] = set()
 
-    def warning(self, text: str) -> None:
-        if (now := self._now()) >= self._until:
+    def warning(self, text: str, **fields: object) -> None:
+        self._log(logging.WARNING, text, fields)
+
+    def error(self, text: str, **fields: object) -> None:
+        self._log(logging.ERROR, text, fields)
+
+    def _log(self, level: int, text: str, fields: Mapping[str, object]) -> None:
+        if (now := (self._now or time.monotonic)()) >= self._until:
             self._until, self._logged = now + self.PERIOD, set()
-        if text not in self._logged and len(self._logged) < self.TEXTS:
-            self._logged.add(text)
-            self._logger.warning("%s", text)
+        line = " ".join([text, *map(str, fields.values())])
+        if line not in self._logged and len(self._logged) < self.TEXTS:
+            self._logged.add(line)
+            self._logger.log(level, "%s", text, extra=fields, stacklevel=3)
+
+
+class Lasting(Limited):
+    """Problems that last, such as an unreachable server. Report one each time you find it, with its address.
+
+    It is logged at once, and again in every period for as long as it is reported. So the end of a log always
+    names the cause, and a fast retry loop does not flood it.
+    """
+
+    TEXTS = 100
 
 
 def one_line(text: str) -> str:

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from componentbase import installed, portable
+from componentbase.log import Lasting
 from componentbase.peerverify import LenientContext, check_usage_as_go, lenient
 from componentbase.tlserrors import ServerConnection
 
@@ -185,6 +186,7 @@ class ReloadingContext(ssl.SSLContext):
 
     def __init__(self, build: Callable[[], ssl.SSLContext], *files: str | Path) -> None:
         self._build, self._files, self._checked = build, files, time.monotonic()
+        self._problems = Lasting(log)
 
     def set_alpn_protocols(self, alpn_protocols: Iterable[str]) -> None:
         """Offer these protocols, also after a reload. Other settings belong into `build`."""
@@ -200,15 +202,15 @@ class ReloadingContext(ssl.SSLContext):
     def _fresh(self) -> ssl.SSLContext:
         if time.monotonic() - self._checked < RELOAD_SECONDS:
             return self._current
-        before, self._content, self._checked = self._content, read_files(self._files), time.monotonic()
-        if self._content != before:
+        content, self._checked = read_files(self._files), time.monotonic()
+        if content != self._content:
             try:
-                self._current = self._build()
+                self._current, self._content = self._build(), content
                 if self._protocols:
                     self._current.set_alpn_protocols(self._protocols)
                 log.info("certificates reloaded", extra={"files": ",".join(map(str, self._files))})
             except OSError as error:
-                log.error("the new certificates are not used: %s", error)
+                self._problems.error(f"the new certificates are not used: {error}")
         return self._current
 
 

@@ -335,7 +335,7 @@ class LeaderElector:
             async with asyncio.timeout(None) as deadline:
                 return await request
         except TimeoutError:
-            raise ConnectionFailed(f"no response within {seconds:g}s") from None
+            raise ConnectionFailed(f"no response from {self._client.server} within {seconds:g}s") from None
         finally:
             timer.cancel()
 

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from componentbase.clock import Clock, RealClock
+from componentbase.log import Lasting
 from componentbase.tlsutil import read_files
 from pki.kubeconfig import Kubeconfig, KubeconfigError, load
 
@@ -20,7 +21,7 @@ INTERVAL = 10.0
 
 async def replaced(path: Path, clock: Clock, interval: float = INTERVAL) -> None:
     """Wait until `path` contains other credentials than now. Unusable files are logged and ignored."""
-    before, complaint = _usable(path), ""
+    before, problems = _usable(path), Lasting(log)
     files, unchanged = [path], None
     while True:
         await clock.sleep(interval)
@@ -31,9 +32,7 @@ async def replaced(path: Path, clock: Clock, interval: float = INTERVAL) -> None
         except FileNotFoundError:  # the file is being replaced
             continue
         except (KubeconfigError, OSError) as error:
-            if str(error) != complaint:
-                log.error("the new kubeconfig is not used: %s", error)
-            complaint = str(error)
+            problems.error(f"the new kubeconfig is not used: {error}")
             continue
         if now != before:
             return

@@ -14,6 +14,7 @@ import gc
 import logging
 import random
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from pathlib import Path
 from types import TracebackType
@@ -28,6 +29,7 @@ from apimachinery.objects import AnyObject, Object
 from componentbase import tracing, version
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock
+from componentbase.tasks import deadline
 from kubeclient import decoding
 from kubeclient import transport as transports
 from kubeclient.http1.message import ConnectionFailed, NotSent, Request, Response, Stream, Transport
@@ -151,6 +153,15 @@ class RestClient:
         if self._transport is not None:
             await self._transport.aclose()
             self._transport = None
+
+    @property
+    def server(self) -> str:
+        """The URL of the API server."""
+        return self._target.server
+
+    def within(self, seconds: float) -> AbstractAsyncContextManager[None]:
+        """Limit the time of a block of requests. It raises a TimeoutError that names the server."""
+        return deadline(seconds, f"the API server at {self.server}")
 
     # -- verbs -----------------------------------------------------------------------------------------------
 

@@ -59,9 +59,9 @@ class UnregisteredNode(NodeAgent):
         ready = o.find_condition((await self._status())["conditions"], "Ready")
         assert ready is not None
         problem = "" if self.ready else ready["message"]
-        if problem and problem != self._problem:
+        if problem:
             log.info("Node became not ready", extra={"node": self._spec.name, "err": problem})
-        elif self._problem and not problem:
+        elif self._problem:
             log.info("Node became ready", extra={"node": self._spec.name})
         self._problem = problem
 

@@ -15,6 +15,7 @@ from apimachinery.objects import AnyObject
 from componentbase import metrics
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock
+from componentbase.log import Lasting
 from componentbase.policygate import NewPod
 from componentbase.tasks import Background, until_one_returns
 from kubeclient.informer import Informer, InformerFactory
@@ -138,7 +139,7 @@ class PolicyAgent:
 
         In a new cluster, the add-on manager may grant them a moment after the proxy has started.
         """
-        logged: set[str] = set()
+        problems = Lasting(log, self._clock.monotonic)
         backoff = Backoff(1.0, 10.0)
         while True:
             missing: list[str] = []
@@ -150,17 +151,16 @@ class PolicyAgent:
                         if error.code != 403:
                             raise
                         missing.append(resource.qualified)
-            except StatusError, ConnectionFailed, TimeoutError, OSError:
+            except (StatusError, ConnectionFailed, OSError) as error:
+                problems.warning("NetworkPolicies cannot be read", err=error)
                 await self._pause(backoff.next())
                 continue
             if not missing:
                 return
-            if set(missing) - logged:
-                logged |= set(missing)
-                log.warning(
-                    "NetworkPolicies are not enforced: get, list and watch are forbidden",
-                    extra={"resources": ",".join(missing)},
-                )
+            problems.warning(
+                "NetworkPolicies are not enforced: get, list and watch are forbidden",
+                resources=",".join(missing),
+            )
             await self._pause(backoff.next())
 
     async def _pause(self, seconds: float) -> None:

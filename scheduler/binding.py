@@ -198,17 +198,17 @@ class PluginHandle:
             "metadata": {"name": pod.name, "namespace": pod.namespace, "uid": pod.uid},
             "target": {"kind": "Node", "name": node},
         }
-        async with asyncio.timeout(BIND_TIMEOUT):
+        async with self._client.within(BIND_TIMEOUT):
             await self._client.create(PODS, binding, pod.namespace, name=pod.name, subresource="binding")
 
     async def get(self, gvr: Any, name: str, namespace: str | None = None) -> Object:
         """Read an object from the apiserver, with a deadline."""
-        async with asyncio.timeout(BIND_TIMEOUT):
+        async with self._client.within(BIND_TIMEOUT):
             return await self._client.get(gvr, name, namespace)
 
     async def update(self, gvr: Any, obj: AnyObject, subresource: str | None = None) -> Object:
         """Replace an object in the apiserver, with a deadline."""
-        async with asyncio.timeout(BIND_TIMEOUT):
+        async with self._client.within(BIND_TIMEOUT):
             return await self._client.update(gvr, obj, subresource=subresource)
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import time
 
@@ -78,7 +77,7 @@ class Reporter:
         if not await self._patch_status(victim, {"conditions": [condition]}):
             return False
         try:
-            async with asyncio.timeout(WRITE_TIMEOUT):
+            async with self._client.within(WRITE_TIMEOUT):
                 await self._client.delete(
                     PODS, victim.name, victim.namespace, options={"preconditions": {"uid": victim.uid}}
                 )
@@ -93,7 +92,7 @@ class Reporter:
     async def write_claim_status(self, claim: ResourceClaim) -> bool:
         """False if the write fails, as it does when the claim has a new consumer."""
         try:
-            async with asyncio.timeout(WRITE_TIMEOUT):
+            async with self._client.within(WRITE_TIMEOUT):
                 await self._client.update(RESOURCECLAIMS, claim, subresource="status")
         except _FAILURES as error:
             log.warning("claim not released", extra={"resourceclaim": o.key(claim), "error": str(error)})
@@ -125,7 +124,7 @@ class Reporter:
         """False after a transient failure. A repetition would not help if the server refuses the patch."""
         send = self._patch_while_pending if only_pending else self._patch
         try:
-            async with asyncio.timeout(WRITE_TIMEOUT):
+            async with self._client.within(WRITE_TIMEOUT):
                 await send(info, status)
         except _FAILURES as error:
             transient = _is_transient(error) or (only_pending and errors.is_conflict(error))

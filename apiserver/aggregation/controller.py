@@ -34,7 +34,7 @@ from apiserver.storage.interface import StorageError
 from apiserver.storage.watchcache import Derived, Entry
 from componentbase import metrics, series
 from componentbase.clock import until_beat
-from componentbase.log import V2
+from componentbase.log import V2, Lasting
 from componentbase.tasks import wait_at_most
 
 UNAVAILABLE = metrics.gauge(
@@ -48,6 +48,7 @@ OUTAGES = series.Counter(
 )
 
 logger = logging.getLogger("apiserver.aggregation")
+_problems = Lasting(logger)
 
 
 LOOK_SECONDS = 1.0  # the endpoints of extension servers are compared at most this often
@@ -223,6 +224,8 @@ class Aggregator:
         delay = RETRY_SECONDS
         try:
             condition = await extension.check()
+            if condition["status"] != "True":
+                _problems.warning(f"APIService {extension.name} is not available: {condition['message']}")
             await self._report(extension.service, condition)
             if condition["status"] == "True" and not extension.is_stale:
                 delay = RECHECK_SECONDS

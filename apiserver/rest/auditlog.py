@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+from componentbase.log import Lasting
 from componentbase.logrotation import RotatingFile
 
 logger = logging.getLogger("apiserver.audit")
@@ -27,7 +28,7 @@ class AuditLog:
         now: Callable[[], float] = time.time,
     ) -> None:
         """Raises OSError if the file cannot be written."""
-        self._failing = False
+        self._problems = Lasting(logger)
         self._file: RotatingFile | None = None
         if path != "-":
             self._file = RotatingFile(
@@ -43,11 +44,8 @@ class AuditLog:
                 return True
             self._file.write(line)
         except OSError as error:
-            if not self._failing:
-                logger.error("the audit log cannot be written: %s", error)
-            self._failing = True
+            self._problems.error(f"the audit log cannot be written: {error}")
             return False
-        self._failing = False
         return True
 
     def close(self) -> None:

@@ -13,6 +13,7 @@ from apimachinery.objects import Object
 from componentbase import tasks
 from componentbase.clock import Clock
 from componentbase.failures import Contained
+from componentbase.log import Lasting
 from controllers.addons import folder as files
 from controllers.addons import owners
 from controllers.addons.plan import (
@@ -68,7 +69,7 @@ class AddonController:
         self._sweeps = False
         self._is_due = True
         self._watches = Watches(client, self._mark_due)
-        self._logged: dict[str, str] = {}
+        self._problems = Lasting(log, self._clock.monotonic)
 
     async def run(self) -> None:
         """Runs until cancelled."""
@@ -107,28 +108,28 @@ class AddonController:
         try:
             complete = await self._look(sweep=sweep)
         except (ConnectionFailed, StatusError) as error:
-            self._log_once("api", str(error))
+            self._problems.warning(f"api: {error}")
             self._look_at, self._is_due = now + RETRY, True
             return
         except Exception:
             self._is_due = True
             raise
-        self._log_once("api", "")
         if sweep:
             self._sweeps, self._sweep_at = not complete, now + LOOK
 
     def _read(self) -> None:
         """Read the files if any has changed."""
         stamp = files.stamp(self._folder)
-        self._log_once("folder", f"{self._folder} does not exist" if stamp is None else "")
-        if stamp is None or stamp == self._stamp:
+        if stamp is None:
+            self._problems.warning(f"folder: {self._folder} does not exist")
             return
-        self._stamp, self._contents = stamp, files.read(self._folder)
-        now = self._clock.monotonic()
-        self._look_at, self._sweeps, self._sweep_at = now + SETTLED, True, now + QUIET
-        self._is_due = True
-        for name in {*self._contents.addons, *self._contents.flaws}:
-            self._log_once(f"file {name}", self._contents.flaws.get(name, ""))
+        if stamp != self._stamp:
+            self._stamp, self._contents = stamp, files.read(self._folder)
+            now = self._clock.monotonic()
+            self._look_at, self._sweeps, self._sweep_at = now + SETTLED, True, now + QUIET
+            self._is_due = True
+        for name, flaw in self._contents.flaws.items():
+            self._problems.warning(f"file {name}: {flaw}")
 
     async def _look(self, *, sweep: bool) -> bool:
         """Compare and repair once. Returns whether everything that had to go could be found and deleted.
@@ -166,7 +167,8 @@ class AddonController:
         for obj in self._contents.objects:
             gvr = surface.by_kind(obj["apiVersion"], obj["kind"])
             known = gvr is not None
-            self._log_once(f"kind {obj['kind']}", "" if known else f"the API has no {obj['apiVersion']}")
+            if not known:
+                self._problems.warning(f"kind {obj['kind']}: the API has no {obj['apiVersion']}")
             if gvr is None:
                 self._surface = None
                 continue
@@ -186,9 +188,8 @@ class AddonController:
                 if is_not_served(error):
                     self._surface = None
                 unread.add(gvr.qualified)
-                self._log_once(gvr.qualified, str(error))
+                self._problems.warning(f"{gvr.qualified}: {error}")
                 continue
-            self._log_once(gvr.qualified, "")
             for obj in found.get("items") or ():
                 live[Key(gvr.qualified, o.namespace(obj), o.name(obj))] = obj
         return live, unread
@@ -212,9 +213,8 @@ class AddonController:
                 await ignore_not_found(request)
                 log.info("deleted, since no manifest holds it", extra={"object": str(key)})
         except StatusError as error:
-            self._log_once(str(key), f"{verb}: {error}")
+            self._problems.warning(f"{key}: {verb}: {error}")
             return False
-        self._log_once(str(key), "")
         return True
 
     async def _spare_data(self, key: Key, owner: Object) -> bool:
@@ -222,7 +222,7 @@ class AddonController:
         if key.resource == STATEFULSETS.qualified:
             await owners.release_claims(self._client, owner)
             return False
-        self._log_once(str(key), "no manifest holds it, but it is kept because it owns data")
+        self._problems.warning(f"{key}: no manifest holds it, but it is kept because it owns data")
         return True
 
     async def _apply(self, key: Key, want: Desired, found: Object | None) -> None:
@@ -244,15 +244,6 @@ class AddonController:
     async def _relabel(self, key: Key, gvr: GVR) -> None:
         labels = {"metadata": {"labels": {MODE_LABEL: ENSURE_EXISTS}}}
         await ignore_not_found(self._client.patch(gvr, key.name, labels, key.namespace, params=AS))
-
-    def _log_once(self, subject: str, problem: str) -> None:
-        """Log a problem once, until it changes or is over."""
-        if not problem:
-            self._logged.pop(subject, None)
-            return
-        if self._logged.get(subject) != problem:
-            log.warning("%s: %s", subject, problem)
-        self._logged[subject] = problem
 
 
 def _prunable(surface: Surface) -> list[GVR]:

@@ -37,6 +37,7 @@ class EtcdClient:
     RequestFailed; writes may also raise OutcomeUnknown.
 
     With `follow_leader`, calls go to the leader while it can be reached, and watches may raise WatchMoved.
+    Such a client also keeps logging the members that it cannot reach.
     """
 
     def __init__(
@@ -50,26 +51,28 @@ class EtcdClient:
         follow_leader: bool = False,
     ) -> None:
         self._follows = follow_leader and len(endpoints) > 1
+        self._logs_unreachable = follow_leader
         self._urls = list(endpoints)
         self._files = (ca, cert, key)
         self._timeout = timeout
         self._endpoints: EndpointSet | None = None
         self._tasks: asyncio.TaskGroup | None = None
-        self._watcher: asyncio.Task[None] | None = None
+        self._watchers: list[asyncio.Task[None]] = []
 
     async def __aenter__(self) -> Self:
         self._endpoints = EndpointSet(self._urls, read_credentials(*self._files))
         self._loop = asyncio.get_running_loop()
         self._tasks = await asyncio.TaskGroup().__aenter__()
-        probe = self._endpoints.follow_leader if self._follows else self._endpoints.watch_over
-        self._watcher = self._tasks.create_task(probe(), name="etcd-endpoints")
+        loops = [self._endpoints.follow_leader if self._follows else self._endpoints.watch_over]
+        loops += [self._endpoints.log_unreachable] if self._logs_unreachable else []
+        self._watchers = [self._tasks.create_task(loop(), name="etcd-endpoints") for loop in loops]
         return self
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        if self._watcher is not None:
-            self._watcher.cancel()
+        for watcher in self._watchers:
+            watcher.cancel()
         if self._tasks is not None:
             await self._tasks.__aexit__(None, None, None)
         if self._endpoints is not None:

@@ -26,6 +26,7 @@ from componentbase.clock import RealClock, until_beat
 from componentbase.grpcwire.client import Channel, ClientStream
 from componentbase.grpcwire.keepalive import Keepalive
 from componentbase.grpcwire.status import Code, RpcError
+from componentbase.log import Lasting
 from componentbase.orderedset import OrderedSet
 from componentbase.stalls import StallMeter
 from componentbase.tasks import until_one_returns
@@ -90,6 +91,7 @@ class Endpoint:
         self.unary = self._channel.unary
         self.status = rpc_pb2.StatusResponse()  # the last response to a probe
         self.slow = False  # the last probe was sent, and timed out
+        self.problem = ""  # why the member is not used, until it responds to a probe
         self.sought_at = -math.inf  # when it was last probed in search of another member, or left
         # These are called when the client changes to the leader.
         self.on_left: OrderedSet[Callable[[], None]] = OrderedSet()
@@ -132,13 +134,13 @@ class Endpoint:
             with StallMeter(RealClock(), _STALL_INTERVAL) as stalled:
                 response = await self.unary("/etcdserverpb.Maintenance/Status", b"", timeout=PROBE_TIMEOUT)
             self.status = rpc_pb2.StatusResponse.FromString(response)
-            self.slow = False
+            self.slow, self.problem = False, ""
         except RpcError as error:
             self.status = rpc_pb2.StatusResponse()
             self.slow = error.code is Code.DEADLINE_EXCEEDED
-            if self.slow:
-                return stalled.seconds > _HELD_UP
-            return error.code is not Code.UNAVAILABLE
+            responds = stalled.seconds > _HELD_UP if self.slow else error.code is not Code.UNAVAILABLE
+            self.problem = "" if responds else error.text
+            return responds
         return True
 
 
@@ -177,6 +179,7 @@ class EndpointSet:
         """
         if endpoint is self.current() and not (timed_out and self._follows_leader and endpoint.open):
             endpoint.sought_at = asyncio.get_running_loop().time()
+            endpoint.problem = endpoint.problem or "a call has failed"
             self._favourite = (self._favourite + 1) % len(self._endpoints)
             if len(self._endpoints) > 1:
                 log.info("etcd endpoint %s failed, now using %s", endpoint.url, self.current().url)
@@ -191,6 +194,18 @@ class EndpointSet:
         while True:
             await asyncio.sleep(PROBE_INTERVAL)
             await asyncio.gather(*(self._check(each) for each in self._endpoints if each.open))
+
+    async def log_unreachable(self) -> None:
+        """Probe the members that have failed, and log those that still do, until cancelled."""
+        problems = Lasting(log)
+
+        async def look(endpoint: Endpoint) -> None:
+            if not await endpoint.probe():
+                problems.warning("cannot reach an etcd member", endpoint=endpoint.url, err=endpoint.problem)
+
+        while True:
+            await asyncio.sleep(Lasting.PERIOD)
+            await asyncio.gather(*(look(each) for each in self._endpoints if each.problem))
 
     async def _check(self, endpoint: Endpoint) -> None:
         if await endpoint.probe() or (endpoint.slow and not await self._another_responds(endpoint)):

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from componentbase.backoff import Backoff
+from componentbase.log import Lasting
 from componentbase.orderedset import OrderedSet
 from etcdlite import measures
 from etcdlite.consensus.connections import Outbound
@@ -40,7 +41,7 @@ class Link:
         self.task: asyncio.Task[None] | None = None
         self._traffic = measures.PEERS[node]
         self._is_up = asyncio.Event()  # the peer has connected to this member since the last attempt
-        self._logged_failures: dict[str, str] = {}  # by URL
+        self._problems = Lasting(log)
 
     def hurry(self) -> None:
         """Connect now and not after the back-off, since the peer is up."""
@@ -75,7 +76,8 @@ class Link:
             try:
                 connection = await self._owner.dial(self.url, self.node, snapshot=False)
             except Exception as reason:  # one member's bad URL must not close the links to the others
-                self._log_failure(str(reason) or type(reason).__name__)
+                cause = str(reason) or ("no response" if isinstance(reason, TimeoutError) else repr(reason))
+                self._problems.warning(f"cannot reach member {self.node:x} at {self.url}: {cause}")
                 following = self.urls.index(self.url) + 1
                 self.url = self.urls[following % len(self.urls)]
             else:
@@ -83,14 +85,9 @@ class Link:
                 await self._use(connection)
             await self._pause(backoff.next())
 
-    def _log_failure(self, reason: str) -> None:
-        if self._logged_failures.get(self.url) != reason:
-            self._logged_failures[self.url] = reason
-            log.warning("cannot reach member %x at %s: %s", self.node, self.url, reason)
-
     async def _use(self, connection: Outbound) -> None:
         """Send over this connection until it closes."""
-        self._logged_failures.clear()
+        self._problems = Lasting(log)  # the next failure is news
         self.connection = connection
         log.info("connected to member %x at %s", self.node, self.url)
         try:

@@ -20,15 +20,19 @@ FAILURES = {
     StatusCode.UNAVAILABLE: Unavailable,
 }
 CLOSED = "the connection to the runtime was closed"
+NO_RESPONSE = "Deadline Exceeded"  # the whole text of grpcio's own timeout
 
 
 @contextlib.contextmanager
-def _as_failures() -> Iterator[None]:
+def _as_failures(endpoint: str) -> Iterator[None]:
     try:
         with grpcio.keeping_cancellation():
             yield
     except AioRpcError as error:
-        raise FAILURES.get(error.code(), RuntimeFailure)(error.details() or error.code().name) from error
+        text = error.details() or error.code().name
+        if text == NO_RESPONSE:
+            text += f": no response from the runtime at {endpoint}"
+        raise FAILURES.get(error.code(), RuntimeFailure)(text) from error
     except UsageError as error:
         raise Unavailable(CLOSED) from error
     except asyncio.CancelledError as error:
@@ -42,7 +46,7 @@ class StubChannel:
     """Calls to `unix:///path`. A call connects if there is no connection."""
 
     def __init__(self, endpoint: str) -> None:
-        self._channel = grpcio.connect(endpoint)
+        self._endpoint, self._channel = endpoint, grpcio.connect(endpoint)
 
     def unary_unary(self, path: str, **coding: Any) -> Callable[..., Awaitable[object]]:
         """The function for one method. It raises `RuntimeFailure`."""
@@ -51,7 +55,7 @@ class StubChannel:
         async def call(request: object, **options: Any) -> object:
             if traceparent := tracing.current():  # a runtime with tracing adds its own spans
                 options["metadata"] = (*options.get("metadata", ()), ("traceparent", traceparent))
-            with _as_failures():
+            with _as_failures(self._endpoint):
                 return await method(request, **options)
 
         return call
@@ -62,7 +66,7 @@ class StubChannel:
     async def follow(self, path: str, heard: Callable[[], None]) -> None:
         """Send an empty request. Call `heard` then, and for each response. Raises `RuntimeFailure`."""
         method: Any = self._channel.stream_stream(path)  # so the end of sending can be awaited
-        with _as_failures():
+        with _as_failures(self._endpoint):
             call = method()
             try:
                 with contextlib.suppress(asyncio.InvalidStateError):  # it has closed; reading gives the cause

@@ -181,7 +181,7 @@ class NodeAgent:
         if self.restored_labels.items() <= o.labels(self._node).items():
             return
         patch = {"metadata": {"labels": self.restored_labels}}
-        async with asyncio.timeout(self._heartbeat_timeout):
+        async with self._client.within(self._heartbeat_timeout):
             self._node = await self._client.patch(NODES, self._spec.name, patch, content_type=STRATEGIC)
 
     async def _wait_for_network(self, seconds: float) -> None:
@@ -259,7 +259,7 @@ class NodeAgent:
 
     async def _report(self) -> None:
         # From the server's cache. If the response is old, this costs only one unnecessary patch.
-        async with asyncio.timeout(self._heartbeat_timeout):
+        async with self._client.within(self._heartbeat_timeout):
             self._node = await self._client.get(NODES, self._spec.name, params={"resourceVersion": "0"})
         status = await self._status()
         held = self._node.get("status") or {}
@@ -269,7 +269,7 @@ class NodeAgent:
         if self._stands(status) and now - self._reported_at < self._report_every:
             return
         patch = without_stale_entries(status, held) if self.removes_stale_entries else status
-        async with asyncio.timeout(self._heartbeat_timeout):
+        async with self._client.within(self._heartbeat_timeout):
             self._node = await self._client.patch(
                 NODES, self._spec.name, {"status": patch}, content_type=STRATEGIC, subresource="status"
             )
@@ -317,11 +317,11 @@ class NodeAgent:
             "renewTime": o.format_micro_time(self._clock.now()),
         }
         if self._lease is None:
-            async with asyncio.timeout(self._heartbeat_timeout):
+            async with self._client.within(self._heartbeat_timeout):
                 self._lease = await self._find_lease(spec)
         self._lease = with_present_owner(self._lease, self._node) or self._lease
         try:
-            async with asyncio.timeout(self._heartbeat_timeout):
+            async with self._client.within(self._heartbeat_timeout):
                 self._lease = await self._client.update(LEASES, {**self._lease, "spec": spec})
         except StatusError, TimeoutError:
             self._lease = None

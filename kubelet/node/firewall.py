@@ -12,6 +12,7 @@ import logging
 
 from componentbase import programs
 from componentbase.clock import Clock
+from componentbase.log import Lasting
 from componentbase.tasks import deadline
 
 log = logging.getLogger(__name__)
@@ -44,12 +45,10 @@ IPTABLES_RULE = (
 
 async def keep_loopback_closed(clock: Clock) -> None:
     """Run until cancelled. The rule stays afterwards, as the pods do."""
-    last_error = ""
+    problems = Lasting(log, clock.monotonic)
     while True:
-        error = await close_loopback()
-        if error and error != last_error:
-            log.warning("Failed to ensure rule to drop invalid localhost packets", extra={"err": error})
-        last_error = error
+        if error := await close_loopback():
+            problems.warning("Failed to ensure rule to drop invalid localhost packets", err=error)
         await clock.sleep(PERIOD)
 
 

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from componentbase.clock import Clock
+from componentbase.log import Lasting
 from kubelet.base.directories import read_tail
 from kubelet.base.supervisor import reason
 from kubelet.cri.interface import NotFound, Runtime, RuntimeFailure, Unavailable
@@ -72,6 +73,7 @@ class RuntimeCache:
         self._exited: dict[str, ContainerView] = {}
         self._killed_at: dict[str, float] = {}
         self._unread: dict[str, str] = {}
+        self._problems = Lasting(log, clock.monotonic)
         self.relisted_at: float | None = None
 
     def view(self, uid: str) -> PodView:
@@ -132,8 +134,7 @@ class RuntimeCache:
         except Unavailable:
             raise
         except Exception as error:
-            if uid not in self._unread:
-                log.warning("pod cannot be read: %s", reason(error), extra={"uid": uid})
+            self._problems.warning(f"pod cannot be read: {reason(error)}", uid=uid)
             self._unread[uid] = reason(error)
             return
         self._on_change(uid)

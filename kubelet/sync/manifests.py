@@ -19,7 +19,7 @@ from apimachinery import objects as o
 from apimachinery import strictpath
 from apimachinery.api import Pod
 from apimachinery.errors import StatusError
-from componentbase.log import kobj
+from componentbase.log import Lasting, kobj
 from kubeclient.resources import PODS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubelet.base.directories import holds_nothing
@@ -70,7 +70,7 @@ class Manifests:
         self._started: set[str] = set()
         self._stopping: dict[str, Pod] = {}  # by uid: those that we have ended, until they have left the node
         self._removals = Removals()
-        self._watch_error = ""
+        self._problems = Lasting(log)
         self._pods: dict[Name, Pod] = {}
         self._mirrors: dict[Name, Pod] = {}
         # The uids of the mirrors that show an earlier run of their pod.
@@ -143,9 +143,7 @@ class Manifests:
         try:
             self._removals.watch(next(iter(self._files)).parent)
         except OSError as error:
-            if str(error) != self._watch_error:
-                log.warning("Unable to watch the manifests, so they are only polled", extra={"err": error})
-            self._watch_error = str(error)
+            self._problems.warning("Unable to watch the manifests, so they are only polled", err=error)
 
     def _stop_removed_pods(self) -> None:
         removed = self._removals.take_names()
@@ -166,9 +164,8 @@ class Manifests:
             except OSError as error:
                 content = str(error)
             known = before.get(path)
-            self._files[path] = (
-                known if known and known[0] == content else (content, self._pod_in(path, content))
-            )
+            is_current = known is not None and known[0] == content and known[1] is not None
+            self._files[path] = known if known and is_current else (content, self._pod_in(path, content))
             if (pod := self._files[path][1]) is not None:
                 found[_name(pod)] = pod
         return found
@@ -184,7 +181,7 @@ class Manifests:
             pod, warnings = static_pod(content, path.name, self._node)
         except Exception as error:  # one broken file must not hide the others
             problem = str(error) if isinstance(error, ManifestError) else reason(error)
-            log.error("Could not process manifest file", extra={"path": str(path), "err": problem})
+            self._problems.error("Could not process manifest file", path=str(path), err=problem)
             return None
         for warning in warnings:
             log.warning("manifest: %s", warning, extra={"file": str(path)})

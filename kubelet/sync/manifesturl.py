@@ -11,9 +11,11 @@ import logging
 import os
 from collections.abc import Mapping, Sequence
 from http import HTTPStatus
+from urllib.parse import urlsplit
 
 from apimachinery.api import Pod
 from componentbase import tlsutil
+from componentbase.log import Lasting
 from componentbase.tasks import deadline
 from kubelet.pods.static import ManifestError, split_list, static_pod
 
@@ -30,21 +32,19 @@ class ManifestUrl:
         self._url, self._node = url, node
         self._headers = [(name, value) for name, values in headers.items() for value in values]
         self._content: bytes | None = None
-        self._problem = ""
+        self._problems = Lasting(log)
         self.pods: list[Pod] | None = None
 
     async def once(self) -> None:
-        """Read the URL. A problem is logged once, for as long as it lasts."""
+        """Read the URL. A problem is logged, not raised."""
         try:
             content = await self._fetch()
             if content != self._content:
                 self.pods = await asyncio.to_thread(self._pods_in, content)
                 self._content = content
-            self._problem = ""
         except (OSError, ManifestError) as error:
-            if str(error) != self._problem:
-                log.error("Failed to read pods from URL", extra={"err": error})
-            self._problem = str(error)
+            address = urlsplit(self._url).netloc.rpartition("@")[2]  # the rest may hold credentials
+            self._problems.error("Failed to read pods from URL", address=address, err=error)
 
     async def _fetch(self) -> bytes:
         import httpx

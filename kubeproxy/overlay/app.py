@@ -21,6 +21,7 @@ from apimachinery.api import Node
 from componentbase import flags, tasks, version
 from componentbase import log as logs
 from componentbase.backoff import Backoff
+from componentbase.log import Lasting
 from componentbase.tasks import wait_at_most
 from kubeclient.informer import InformerFactory
 from kubeclient.reload import reconnecting
@@ -104,7 +105,7 @@ class Controller:
         self, client: RestClient, device: Device, ends: Sequence[str] = (), cni: CniConfig | None = None
     ) -> None:
         self._device, self._ends, self._cni = device, ends, cni
-        self._open = ""  # the reason why pods can send into the tunnels
+        self._problems = Lasting(log)
         self._factory = InformerFactory(client)
         self._nodes = self._factory.informer(NODES)
         self._nodes.add_handler(self._touch, self._compare, self._touch)
@@ -149,14 +150,11 @@ class Controller:
 
     async def _close_to_pods(self) -> None:
         """Keep pods out of the tunnels. Without nftables, there are tunnels all the same, and a warning."""
-        before, self._open = self._open, ""
         try:
             nodes = (place(node)[0] for node in self._nodes.store.list())
             await self._device.close_to_pods({*self._ends, *filter(None, nodes)})
         except (OSError, TimeoutError) as error:
-            self._open = str(error)
-        if self._open and self._open != before:
-            log.warning("pods can send into the tunnels, and so evade NetworkPolicies: %s", self._open)
+            self._problems.warning(f"pods can send into the tunnels, and so evade NetworkPolicies: {error}")
 
     def _touch(self, _: Node) -> None:
         self._changed.set()

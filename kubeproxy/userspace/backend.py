@@ -9,6 +9,7 @@ from typing import Any
 
 from componentbase import metrics
 from componentbase.clock import Clock, RealClock
+from componentbase.log import Lasting
 from componentbase.tasks import Background, forever
 from kubeproxy.addresses import Addresses, Assigned, Device
 from kubeproxy.compiler import Settings
@@ -46,7 +47,7 @@ class Userspace:
         self._plan = Plan()
         self._open: dict[Frontend, TcpListener | UdpListener] = {}
         self._foreign: frozenset[str] = frozenset()
-        self._warnings: dict[Frontend, str] = {}
+        self._problems = Lasting(log)
 
     async def __aenter__(self) -> Userspace:
         await self._background.__aenter__()
@@ -125,13 +126,10 @@ class Userspace:
         return UdpListener(frontend, route, self._flows)
 
     def _warn(self, failed: dict[Frontend, str]) -> None:
-        """Log each failure once, until it changes."""
         for frontend, stderr in failed.items():
-            if self._warnings.get(frontend) != stderr:
-                log.warning(
-                    "cannot listen on %s:%d/%s: %s", frontend.ip, frontend.port, frontend.protocol, stderr
-                )
-        self._warnings = failed
+            self._problems.warning(
+                f"cannot listen on {frontend.ip}:{frontend.port}/{frontend.protocol}: {stderr}"
+            )
         _listening.set(len(self._open))
         _unopened.set(len(failed))
 

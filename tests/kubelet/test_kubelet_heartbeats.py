@@ -25,7 +25,11 @@ from tests.kubelet.world import World
 
 @pytest.mark.parametrize(("verb", "resource"), [("update", LEASES), ("get", NODES)])
 def test_a_request_without_a_response_is_followed_by_another(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, verb: str, resource: object
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    caplog: pytest.LogCaptureFixture,
+    verb: str,
+    resource: object,
 ) -> None:
     send = getattr(RestClient, verb)
     attempts: asyncio.Queue[object] = asyncio.Queue()
@@ -38,6 +42,9 @@ def test_a_request_without_a_response_is_followed_by_another(
 
     async def scenario(_: World) -> None:
         assert [await attempts.get(), await attempts.get()] == [resource, resource]
+        await asyncio.sleep(2)
+        logged = [f"{each.getMessage()} {vars(each).get('err')}" for each in caplog.records]
+        assert any(f"the API server at {world.kubelet.client.server}: no result" in line for line in logged)
 
     monkeypatch.setattr(RestClient, verb, hang)
     world = World(tmp_path)

@@ -12,6 +12,7 @@ import pytest
 
 from componentbase import virtualtime
 from componentbase.grpcwire.status import Code, RpcError
+from componentbase.tasks import until_one_returns
 from etcdlite.client.endpoints import EndpointSet
 from etcdlite.pb import rpc_pb2
 
@@ -130,3 +131,24 @@ def test_a_leader_is_probed_less_often_while_no_call_waits(
         return calls.call_count
 
     assert virtualtime.run(scenario()) == probes
+
+
+@pytest.mark.parametrize("behaviour", ["gone", "slow"])
+def test_a_failed_member_is_logged_until_it_responds(
+    behaviour: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def scenario() -> None:
+        endpoints, _ = members(behaviour, "good")
+        failed = endpoints.current()
+        endpoints.failed(failed)
+
+        async def recover() -> None:
+            await asyncio.sleep(35)
+            vars(failed).update(unary=AsyncMock(return_value=b""))
+            await asyncio.sleep(60)
+
+        await until_one_returns(endpoints.log_unreachable(), recover())
+
+    virtualtime.run(scenario())
+    logged = [vars(each)["endpoint"] for each in caplog.records if each.levelname == "WARNING"]
+    assert logged == ["http://127.0.0.1:1"] * 3
