@@ -19,4 +19,6 @@ def is_url(text: str) -> bool:
     except ValueError:
         return False
     is_plain = text.isascii() and text.isprintable() and " " not in text
-    return is_plain and parts.scheme in ("http", "https") and is_host(parts.hostname or "") and not has_port_zero
+    return (
+        is_plain and parts.scheme in ("http", "https") and is_host(parts.hostname or "") and not has_port_zero
+    )
