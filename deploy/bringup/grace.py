@@ -77,7 +77,11 @@ def spawned(command: Sequence[str], prepare: Callable[[], None] | None = None) -
     with ours:
         with theirs:
             program = subprocess.Popen(
-                command, stdin=theirs, stdout=theirs, stderr=subprocess.DEVNULL, preexec_fn=prepare
+                command,
+                stdin=theirs.fileno(),
+                stdout=theirs.fileno(),
+                stderr=subprocess.DEVNULL,
+                preexec_fn=prepare,
             )
         try:
             yield ours

@@ -5,7 +5,6 @@ without root.
 from __future__ import annotations
 
 import asyncio
-import re
 import signal
 import subprocess
 import sys
@@ -206,8 +205,9 @@ def test_the_first_process_of_a_container_is_known_while_it_runs(play: Play, tmp
         container_id = await runtime.create_container(sandbox_id, container_config("sleep", "1000"), config)
         await runtime.start_container(container_id)
         pid, stop_signal = await runtime.first_process(container_id)
-        status = await asyncio.to_thread(Path(f"/proc/{pid}/status").read_text)
-        assert stop_signal == signal.SIGTERM and re.search(r"(?m)^NSpid:.*\s1$", status)
+        await runtime.exec_sync(container_id, ["true"], 5)  # by now, runc has executed the program
+        name = await asyncio.to_thread(Path(f"/proc/{pid}/comm").read_text)
+        assert (name, stop_signal) == ("sleep\n", signal.SIGTERM)
         await runtime.stop_container(container_id, 0)
         assert await runtime.first_process(container_id) is None
 
