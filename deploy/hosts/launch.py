@@ -18,7 +18,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, NoReturn
 
-from componentbase import forks, linux, metrics
+from componentbase import forks, linux
 from deploy import ROOT, systemd
 from deploy.access.control import FORKED
 from deploy.plan.units import Unit
@@ -99,6 +99,8 @@ def run(unit: Unit, *, as_fork: bool) -> int:
 
 def run_warm(unit: Unit) -> int:
     """Call the daemon's `main` in this (forked) process, as its own command line would."""
+    from componentbase import metrics  # slow to import, and `down` does not need it
+
     sys.argv = [f"python -m {unit.package}", *unit.argv]
     proctitle.show([systemd.REAL_NAMES.get(unit.name, unit.name), *unit.argv])
     module = importlib.import_module(f"{unit.package}.app")

@@ -10,9 +10,6 @@ from functools import partial
 from deploy import topology
 from deploy.access import kubeconfig
 from deploy.bringup import down
-from deploy.machines import facts, roster, up
-from deploy.machines import grace as machine_grace
-from deploy.machines.ssh import each
 from deploy.plan import folder
 from deploy.topology import Host, origin
 from hardway.chaos import commands as chaos
@@ -81,6 +78,8 @@ def _abandoned_machines(context: Context) -> list[Host]:
 
     They are still in the applied topology, because `hardway up` may never be able to apply the removal.
     """
+    from deploy.machines import roster
+
     try:
         listed = topology.load(origin.read(context.state.root / origin.APPLIED).file).hosts
     except OSError, ValueError:
@@ -90,12 +89,16 @@ def _abandoned_machines(context: Context) -> list[Host]:
 
 
 def down_on_machines(context: Context, word: str = "stop") -> int:
+    # Imported here, because they would take a twentieth of the time in which a local cluster stops.
+    from deploy.machines import facts, grace, up
+    from deploy.machines.ssh import each
+
     others, given_up = [], _abandoned_machines(context)
     for host in given_up:
         print(f"{host.name}: skipped, because it is unreachable and no longer in the topology")
     chaos.before_down(context.topology, context.state, context.arguments)
     nodes = [host for host in context.topology.nodes if host not in given_up]
-    machine_grace.stop_pods(
+    grace.stop_pods(
         context.state, context.topology, nodes, context.arguments.grace_period, partial(print, flush=True)
     )
     for role in ("worker", "balancer", "controller"):
