@@ -37,7 +37,7 @@ def test_dns_without_a_service_degrades_the_cluster_unless_it_is_left_out(world:
 
 @pytest.mark.parametrize(("outcome", "state"), [("response code 2", "degraded"), (NOT_TRIED, "unknown")])
 def test_a_node_without_pods_sends_its_own_query(world: World, outcome: str, state: str) -> None:
-    world.hosts[WORKER].facts["replies"] = [["ok"], ["ok"], [outcome]]
+    world.hosts[WORKER].outcomes[53] = outcome
     found = world.status()
     assert found["state"] == state and outcome in found["cause"]
 
