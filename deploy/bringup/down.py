@@ -12,7 +12,7 @@ from apimachinery.objects import Object
 from deploy.access import kubeconfig
 from deploy.access.control import Control, HostDown, Refused
 from deploy.bringup import grace, nfs, stoporder
-from deploy.bringup.localnode import LocalNode
+from deploy.bringup.localnode import KUBELET_SIGNAL, LocalNode
 from deploy.hosts import network, storage
 from deploy.hosts import start as hosts
 from deploy.inventory import objects, volumes
@@ -99,7 +99,7 @@ def stop_pods(
     others = [node for node in running if node not in by_kubelet]
     for node in others:  # they exit while the objects are read
         with contextlib.suppress(HostDown, Refused):
-            node.control.call("stop", unit="kubelet")
+            node.control.call("stop", unit="kubelet", signal=KUBELET_SIGNAL)
     stored: dict[str, Object] = {}
     if running and limit != 0:
         collections = stoporder.COLLECTIONS | (volumes.COLLECTIONS if keeps_volumes else {})

@@ -1,6 +1,7 @@
 """A node of a local cluster, as `deploy.bringup.grace` needs it."""
 
 import contextlib
+import signal
 import socket
 import sys
 from collections.abc import Iterator, Sequence
@@ -18,6 +19,7 @@ from deploy.system import cgroups, namespaces
 from deploy.topology import Host, Topology
 
 FLAGS = {"container-runtime-endpoint": CONTAINERD_SOCKET, "root-dir": wellknown.KUBELET_ROOT}
+KUBELET_SIGNAL = signal.SIGKILL  # it has nothing to save, and the pods would have to wait for its exit
 
 
 def program_arguments(topology: Topology, state: State, host: Host) -> list[str]:
@@ -51,7 +53,7 @@ class LocalNode:
     @contextlib.contextmanager
     def start_program(self) -> Iterator[socket.socket]:
         arguments = program_arguments(self.topology, self.state, self.host)
-        self.control.stop("kubelet")
+        self.control.stop("kubelet", KUBELET_SIGNAL)
         try:
             connection = contextlib.closing(self.control.fork(grace.PROGRAM, arguments))
         except Refused:  # the supervisor has not imported it
