@@ -168,8 +168,7 @@ def can_call(module: str) -> bool:
 def fork(module: str, arguments: Sequence[str], client: socket.socket, handled: Iterable[int]) -> None:
     """Call the `main` of an imported module in a child, with the client as its input and output.
 
-    This saves the imports of a new interpreter, which would take a third of the time of `down`. `handled` are
-    the supervisor's signals. Raises OSError.
+    This saves the imports of a new interpreter. `handled` are the supervisor's signals. Raises OSError.
     """
 
     def run_main() -> int:

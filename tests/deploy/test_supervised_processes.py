@@ -6,9 +6,11 @@ import fcntl
 import os
 import signal
 import socket
+import sys
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -397,3 +399,26 @@ def test_a_reserved_unit_comes_back_as_it_was_when_its_client_has_gone(host: Hos
 
     serve(host, [unit("a", "usual"), unit("b")], client)
     assert host.states() == {"a": "stopped", "b": "stopped"} and not inhibitors.SCHEDULED.exists()
+
+
+@pytest.mark.parametrize("module", ["kubelet.stoppods", "deploy.hosts.nfsflush"])
+def test_only_the_program_that_stops_pods_is_forked_for_a_client(
+    host: Host, monkeypatch: pytest.MonkeyPatch, module: str
+) -> None:
+    def main(arguments: list[str]) -> int:
+        os.write(1, os.read(0, 100) + " ".join(arguments).encode())
+        return 0
+
+    def ask() -> bytes:
+        with Control("host", SOCKET).fork(module, ["a", "b"]) as connection:
+            connection.sendall(b"got ")
+            return connection.recv(100)
+
+    monkeypatch.setitem(sys.modules, module, SimpleNamespace(main=main))
+    with ThreadPoolExecutor() as pool:
+        response = pool.submit(ask)
+        host.supervisor.serve_one()
+    if module == "kubelet.stoppods":
+        assert (response.result(), os.wait()[1]) == (b"got a b", 0)
+    else:
+        assert isinstance(response.exception(), Refused)
