@@ -16,7 +16,9 @@ from deploy.access.control import Control, HostDown, Refused
 from deploy.access.goals import last_lines
 from deploy.access.unitstatus import UnitStatus
 from deploy.advice import hardway
+from deploy.gateway import router, urls
 from deploy.plan.state import State
+from deploy.system import polling
 from deploy.topology import ROUTER
 
 INTERVAL = 1.0  # each check wakes all supervisors
@@ -24,6 +26,7 @@ FAILURES = 4
 SPAN = 3.0  # by then, a process that was just killed has released its locks and ports
 SETTLED = 2.0  # a daemon that has run this long after a failure counts as started
 WAIT_TIMEOUT = 15.0
+GATEWAY_TIMEOUT = 90.0
 
 
 class CannotStart(ExpectedError):
@@ -55,11 +58,14 @@ def is_doubtful(unit: UnitStatus) -> bool:
 
 @dataclass
 class Watch:
-    """Watches the units of all hosts for crash loops. A crashing router unit only causes a warning."""
+    """Watches the units of all hosts for crash loops.
+
+    A crashing unit of the router only causes a warning, unless `warn` is None.
+    """
 
     state: State
     controls: Sequence[Control]
-    warn: Callable[[str], None]
+    warn: Callable[[str], None] | None
     clock: Callable[[], float] = time.monotonic
     sleep: Callable[[float], None] = time.sleep
     _due: float = 0.0
@@ -102,6 +108,20 @@ class Watch:
                 raise CannotStart(
                     f"{text}\n\nIf you change the topology, run `{hardway('down')}` and `{hardway('up')}`."
                 )
+            if self.warn is None:
+                raise CannotStart(text)
             self._warned.add(name)
             self.warn(f"warning: {text}")
         return is_doubtful(unit)
+
+
+def wait_for_router(state: State, timeout: float = GATEWAY_TIMEOUT) -> None:
+    """Wait until the gateway serves, and no unit of the router keeps exiting. Raises CannotStart."""
+    watch = Watch(state, [router.control(state)], None)
+    for _ in polling.attempts(timeout, INTERVAL / 4):
+        watch.check()
+        if urls.has_report(state):
+            watch.settle()
+            return
+    log = last_lines(state.log(ROUTER, "gateway"))
+    raise CannotStart(f"{ROUTER}: gateway has not started within {timeout:g} s\n{log}")

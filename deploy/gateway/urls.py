@@ -42,6 +42,11 @@ def reachable(state: State) -> list[Row]:
     return _reported(state, REPORT) or []
 
 
+def has_report(state: State) -> bool:
+    """Return True once the gateway has reported its port forwards, even if there are none."""
+    return _reported(state, REPORT) is not None
+
+
 def registry_problem(state: State, name: str) -> str | None:
     """Return the local registry's problem, "" if it works, or None if the gateway has not reported on it."""
     report = _reported(state, REGISTRY_REPORT) or {}

@@ -20,10 +20,11 @@ from typing import Any, NoReturn
 
 import yaml
 
+from apimachinery import atomicfile
 from apimachinery.userfiles import nodes
 from componentbase import version
 from deploy import advice, topology
-from deploy.bringup import applied, clusters, privileges
+from deploy.bringup import applied, clusters, crashloop, privileges
 from deploy.plan import folder
 from deploy.plan.state import State
 from deploy.system import invoker, statedir
@@ -109,13 +110,11 @@ def _translated(arguments: argparse.Namespace) -> config.Translation:
         other_version=os.environ.get(version.VARIABLE, ""),
         folder=Path.cwd(),
         free_port=_free_port(),
+        spare_ports=iter(_free_port, None),
     )
     with nodes.reading(_source(arguments.config), Failed) as root:
         translation = config.translate(root, given)
-    try:
-        topology.parse(translation.topology)
-    except topology.TopologyError as error:
-        raise Failed(f"the configuration becomes a topology that Hardway refuses: {error}") from None
+        config.check_with_daemons(translation)
     return translation
 
 
@@ -127,6 +126,20 @@ def _continue_with_sudo(config_option: str) -> NoReturn:
     privileges.ask_sudo(f"{privileges.USE_SUDO} is set", *more)
 
 
+def _write_logins(file: Path, logins: dict[str, Any]) -> None:
+    if logins:
+        file.parent.mkdir(mode=0o700, exist_ok=True)
+        atomicfile.write(file, json.dumps({"auths": logins}).encode(), 0o600)
+
+
+def _wait_for_router(state: State) -> None:
+    """`up` only warns about the router's units, but pulls and port mappings need them."""
+    try:
+        crashloop.wait_for_router(state)
+    except crashloop.CannotStart as error:
+        raise Failed(str(error)) from None
+
+
 def create_cluster(arguments: argparse.Namespace) -> None:
     if privileges.prefers_sudo():
         _continue_with_sudo(arguments.config)
@@ -135,7 +148,7 @@ def create_cluster(arguments: argparse.Namespace) -> None:
     name, root = translation.name, statedir.state(PREFIX + translation.name)
     if os.path.lexists(root):
         raise Failed(f"node(s) already exist for a cluster with the name {json.dumps(name)}")
-    found = topology.parse(translation.topology)
+    found = topology.parse(translation.topology, root)
     if problems := list(machine.problems(translation, found)):
         raise Failed("\n       ".join(problems))
     file = kubeconfig.target(arguments.kubeconfig, root)
@@ -143,14 +156,16 @@ def create_cluster(arguments: argparse.Namespace) -> None:
     for warning in translation.warnings:
         _say(arguments, f"warning: {warning}")
     for share in found.shares:
-        if not os.path.lexists(share.folder):  # as Docker does
+        if not os.path.lexists(share.folder) and share.folder != root / config.LOGINS:  # as Docker does
             invoker.make_folders(share.folder)
     invoker.make_folders(root.parent)
     clusters.write(root, translation.topology)
     # Without the option, $HARDWAY_KUBERNETES_VERSION would replace the version of the image.
     release = [f"--kubernetes-version={found.kubernetes_version}"] if found.kubernetes_version else []
     try:
+        _write_logins(root / config.LOGINS, translation.logins)
         _hardway(arguments, name, "up", "--no-hints", *release)
+        _wait_for_router(State(found.name, root))
         if problems := list(machine.lost_ports(translation, State(found.name, root))):
             raise Failed("\n       ".join(problems))
         _add_context(arguments, name, file)

@@ -1,29 +1,38 @@
-"""Translates kind's `v1alpha4` configuration to a topology. Pure.
+"""Translates kind's `v1alpha4` configuration to a topology.
 
-Each setting either has its effect, or is refused with its place in the file.
+The translation starts from what kind would build: `effective` applies its defaults and the patches. Each
+value of the result either has its effect, or is refused with its line in the user's file.
 """
 
-from __future__ import annotations
-
 import ipaddress
-import os
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from apimachinery.userfiles.nodes import Invalid, Node
-from apimachinery.userfiles.shapes import Choice, Field, ListOf, MapOf, Parsed, Record, Switch, Text, Whole
+from apimachinery.userfiles.shapes import (
+    Choice,
+    EvenIfEmpty,
+    Field,
+    ListOf,
+    MapOf,
+    Parsed,
+    Record,
+    Switch,
+    Text,
+    Whole,
+)
 from componentbase import version
+from deploy.bringup import passedon
 from deploy.plan import sizes
-from deploy.plan.configs import CONTROL_PLANE_TAINT
 from deploy.topology import fields, reading
-from hardway.kind import containerd, kubeadm
-from hardway.kind.kubeadm import Document
-from hardway.kind.shapes import inside, unsupported
+from hardway.kind import containerd, effective, kubeadm, mounts
+from hardway.kind.draft import Document, Draft, Place
+from hardway.kind.effective import Change, Template
 
-Fields = Mapping[str, Any]
+type Fields = Mapping[str, Any]
 API_VERSION = "kind.x-k8s.io/v1alpha4"
 DEFAULT = Node.of({"kind": "Cluster", "apiVersion": API_VERSION})
 DEFAULT_NAME = "kind"
@@ -31,37 +40,20 @@ PREFIX = "kind-"  # of the cluster's name in Hardway, and of its context
 CONTROL_PLANE = "control-plane"
 MAX_NAME = 63 - len(f"-{CONTROL_PLANE}")
 NODE_IMAGE = re.compile(r"(?:.*/)?kindest/node(?::(?P<tag>[^@]+))?(?:@.+)?")
-# kind's default ranges, by IP version.
+# kind's default ranges for IPv4 and IPv6, after the topology's name for the field.
 SUBNETS = {
-    "podSubnet": {4: "10.244.0.0/16", 6: "fd00:10:244::/56"},
-    "serviceSubnet": {4: "10.96.0.0/16", 6: "fd00:10:96::/112"},
+    "podSubnet": ("pods", "10.244.0.0/16", "fd00:10:244::/56"),
+    "serviceSubnet": ("services", "10.96.0.0/16", "fd00:10:96::/112"),
 }
 # The hosts get the first of these networks that overlaps neither of those ranges.
 HOST_NETWORKS = ("10.240.0.1/24", "172.30.240.1/24", "192.168.240.1/24")
 # kind has none of these, so a project installs its own.
 LEFT_OUT = ("metrics", "ingress", "webui")
+LOGINS = "pki/registry-logins.json"  # in the state folder, so that the topology has no passwords
 
-
-def _ranges(text: str) -> dict[int, str]:
-    networks = [ipaddress.ip_network(each.strip(), strict=False) for each in text.split(",")]
-    return {network.version: str(network) for network in networks}
-
-
-RANGES = Parsed("one network, or two with a comma between them", _ranges)
-PATCHES = (
-    Field("kubeadmConfigPatches", ListOf(Text()), ()),
-    unsupported("kubeadmConfigPatchesJSON6902", "write the change as one of `kubeadmConfigPatches`"),
-)
-MOUNT = Record(
-    Field("hostPath", Text()),
-    Field("containerPath", fields.PATH),
-    Field("readOnly", Switch(), False),
-    Field("selinuxRelabel", Switch(), False),
-    Field("propagation", Choice(("None", "HostToContainer", "Bidirectional")), "None", optional=True),
-)
 PORT = Record(
     Field("containerPort", Whole(1, 65535)),
-    Field("hostPort", Whole(0, 65535), 0),
+    Field("hostPort", Whole(-1, 65535), 0, optional=True),
     Field("listenAddress", fields.LISTEN_ADDRESS, "127.0.0.1", optional=True),
     Field("protocol", Choice(("TCP", "UDP")), "TCP", optional=True),
 )
@@ -69,18 +61,18 @@ NODE = Record(
     Field("role", Choice((CONTROL_PLANE, "worker")), CONTROL_PLANE, optional=True),
     Field("image", Text(), "", optional=True),
     Field("labels", fields.LABELS, {}),
-    Field("extraMounts", ListOf(MOUNT), ()),
+    Field("extraMounts", ListOf(mounts.MOUNT), ()),
     Field("extraPortMappings", ListOf(PORT), ()),
-    *PATCHES,
+    *effective.PATCH_FIELDS,
 )
 NETWORKING = Record(
     Field("ipFamily", Choice(("ipv4", "dual", "ipv6")), "ipv4", optional=True),
     Field("apiServerAddress", fields.LISTEN_ADDRESS, "127.0.0.1", optional=True),
-    Field("apiServerPort", Whole(-1, 65535), 0),
-    *(Field(name, RANGES, {}, optional=True) for name in SUBNETS),
-    Field("disableDefaultCNI", Switch(), False),
-    Field("kubeProxyMode", Choice(("iptables", "nftables", "ipvs", "none")), "", optional=True),
-    unsupported("dnsSearch", "remove it, or set `dnsConfig` in the pods"),
+    Field("apiServerPort", Whole(-1, 65535), 0, optional=True),
+    *(Field(name, Text(), "", optional=True) for name in SUBNETS),
+    Field("disableDefaultCNI", Switch(), False, optional=True),
+    Field("kubeProxyMode", Choice(("iptables", "nftables", "ipvs", "none")), "iptables", optional=True),
+    Field("dnsSearch", EvenIfEmpty(ListOf(Text())), None),
 )
 CLUSTER = Record(
     Field("kind", Choice(("Cluster",))),
@@ -90,9 +82,8 @@ CLUSTER = Record(
     Field("networking", NETWORKING, {}),
     Field("featureGates", fields.GATES, {}),
     Field("runtimeConfig", MapOf(fields.FlagValue(), Text(), "API"), {}),
-    Field("containerdConfigPatches", ListOf(Text()), ()),
-    unsupported("containerdConfigPatchesJSON6902", "write the change as one of `containerdConfigPatches`"),
-    *PATCHES,
+    *containerd.PATCH_FIELDS,
+    *effective.PATCH_FIELDS,
 )
 
 
@@ -105,98 +96,205 @@ class Given:
     other_version: str = ""  # it replaces the version of an image if that cannot be emulated
     folder: Path  # relative paths start here
     free_port: int  # for the API server, unless the file names a port
+    spare_ports: Iterable[int] = ()  # for the port mappings that name none
 
 
 @dataclass(frozen=True)
 class Translation:
-    """A cluster's name in kind, its topology, and a warning for each setting that has no effect."""
+    """A cluster's name in kind, and its topology."""
 
     name: str
-    topology: Document
-    warnings: Sequence[str]
+    draft: Draft
     propagated: Sequence[Path]  # the folders in which a node must see later mounts
+    logins: Document  # the `auths` of the file LOGINS, which the topology shares unless they are empty
+    has_daemon_settings: bool
+
+    @property
+    def topology(self) -> Document:
+        return self.draft.topology
+
+    @property
+    def warnings(self) -> Sequence[str]:
+        """A line for each setting that does less than it seems to."""
+        return self.draft.warnings
 
 
 def translate(root: Node, given: Given) -> Translation:
     """Translate a configuration. Raises Invalid."""
+    file, cluster = Place(root), _with_defaults(root)
+    name, nodes = given.name or cluster["name"] or DEFAULT_NAME, cluster["nodes"]
+    if len(name) > MAX_NAME or not fields.HOST_NAME.fullmatch(name):
+        raise Invalid("name", f"{name!r} must be a lower-case DNS name of at most {MAX_NAME} characters")
+    draft = _start(name, cluster["networking"], given, file)
+    if release := _version(nodes, given, draft.warnings):
+        draft.topology["kubernetesVersion"] = release
+    mounted = list(mounts.read(nodes, file / "nodes", given.folder))
+    first = [node["role"] for node in nodes].index(CONTROL_PLANE)
+    template = Template(name, _minor(given.image or nodes[first]["image"], given), cluster)
+    _add_kubeadm(template, kubeadm.Translator(draft, file, mounted, first))
+    runtime = containerd.Translator(draft, mounted)
+    runtime.run(cluster)
+    _add_ports(draft, nodes, file / "nodes", iter(given.spare_ports))
+    mounts.add_shares(draft, mounted)
+    if runtime.logins:
+        draft.append(
+            "shares", {"folder": LOGINS, "at": containerd.LOGIN_FILE}, file / "containerdConfigPatches"
+        )
+    try:
+        reading.from_document(Node.of(draft.topology), given.folder)
+    except Invalid as error:
+        raise draft.traced(error) from None
+    propagated = [each.source for each in mounted if each.is_propagated]
+    is_patched = any(owner[each.name] for owner in (cluster, *nodes) for each in effective.PATCH_FIELDS)
+    return Translation(name, draft, propagated, runtime.logins, is_patched or bool(cluster["runtimeConfig"]))
+
+
+def check_with_daemons(translation: Translation) -> None:
+    """Let the daemons check their flags and fields, and warn of those without an effect. Raises Invalid.
+
+    This imports the daemons, which takes a while, so kind's defaults alone are not checked.
+    """
+    if not translation.has_daemon_settings:
+        return
+    draft = translation.draft
+    try:
+        notes = passedon.check(reading.parse(draft.topology))
+    except Invalid as error:
+        raise draft.traced(error) from None
+    for note in map(draft.traced, notes):
+        if note.line:  # or it is one of kind's defaults
+            draft.warn(note)
+
+
+def _with_defaults(root: Node) -> Fields:
     if isinstance(root.value, dict) and "apiVersion" in root.value:  # it explains any unknown field
         CLUSTER.fields["apiVersion"].read(root.value["apiVersion"], "apiVersion")
     cluster = CLUSTER.read(root, "")
-    name, nodes = (
-        given.name or cluster["name"] or DEFAULT_NAME,
-        cluster["nodes"] or (NODE.read(Node({}), ""),),
-    )
-    if len(name) > MAX_NAME or not fields.HOST_NAME.fullmatch(name):
-        raise Invalid("name", f"{name!r} must be a lower-case DNS name of at most {MAX_NAME} characters")
-    networking = cluster["networking"]
-    port = networking["apiServerPort"] if networking["apiServerPort"] > 0 else given.free_port
-    network = _network(networking)
-    hosts, warnings = _hosts(name, nodes, network), list[str]()
-    topology = {
-        "name": PREFIX + name,
-        "outside": f"{networking['apiServerAddress']}:{port}",
-        "network": network,
-        "addons": dict.fromkeys(LEFT_OUT, False),
-        "defaultStorageClass": "standard",
-        "kubernetesVersion": _version(nodes, given, warnings),
-        "featureGates": reading.checked_gates(cluster["featureGates"]),
-        "hosts": hosts,
-        "hostPorts": list(_host_ports(nodes, hosts)),
-        "shares": list(_shares(nodes, hosts, given.folder)),
-    }
-    if apis := cluster["runtimeConfig"]:
-        value = ",".join(f"{api}={state}" for api, state in apis.items())
-        topology["units"] = {"apiserver": {"flags": {"runtime-config": value}}}
-    warnings += _apply_patches(cluster, nodes, topology)
-    mounts = (mount for node in nodes for mount in node["extraMounts"])
-    propagated = [_folder(mount, given.folder) for mount in mounts if mount["propagation"] != "None"]
-    return Translation(name, {key: value for key, value in topology.items() if value}, warnings, propagated)
-
-
-def _network(given: Fields) -> Document:
-    if given["ipFamily"] == "ipv6":
-        raise Invalid("networking.ipFamily", "ipv6 is not supported; use dual")
-    for name in SUBNETS:
-        if 6 in given[name] and given["ipFamily"] != "dual":
-            raise Invalid(f"networking.{name}", "an IPv6 network needs `ipFamily: dual`")
-    pods, services = (usual | given[name] for name, usual in SUBNETS.items())
-    taken = [ipaddress.IPv4Network(each[4]) for each in (pods, services)]
-    free = (
-        each for each in HOST_NETWORKS if not any(map(ipaddress.IPv4Interface(each).network.overlaps, taken))
-    )
-    network: Document = {"router": next(free, HOST_NETWORKS[0]), "pods": pods[4], "services": services[4]}
-    if given["ipFamily"] == "dual":
-        network |= {"ipFamily": "dual", "ipv6": {"pods": pods[6], "services": services[6]}}
-    if given["disableDefaultCNI"]:
-        network["podNetwork"] = "none"
-    if given["kubeProxyMode"]:
-        network["proxyMode"] = given["kubeProxyMode"]
-    return network
-
-
-def _hosts(cluster: str, nodes: Sequence[Fields], network: Fields) -> list[Document]:
-    """Return a host for each node, in the same order and with kind's names, followed by the balancer."""
-    roles = [node["role"] for node in nodes]
+    cluster["nodes"] = cluster["nodes"] or (NODE.read(Node({}), ""),)
+    roles = [node["role"] for node in cluster["nodes"]]
     for role, most in ((CONTROL_PLANE, sizes.MAX_HOSTS["controller"]), ("worker", sizes.MAX_HOSTS["worker"])):
         if roles.count(role) > most:
             raise Invalid("nodes", f"at most {most} nodes can have the role {role}")
     if CONTROL_PLANE not in roles:
         raise Invalid("nodes", f"at least one node must have the role {CONTROL_PLANE}")
-    router = ipaddress.IPv4Interface(network["router"]).ip
-    hosts = []
+    networking = cluster["networking"]
+    if networking["ipFamily"] == "ipv6":
+        raise Invalid("networking.ipFamily", "ipv6 is not supported; use dual")
+    for name, (_, ipv4, ipv6) in SUBNETS.items():
+        networking[name] = networking[name] or (
+            f"{ipv4},{ipv6}" if networking["ipFamily"] == "dual" else ipv4
+        )
+    return cluster
+
+
+def _start(name: str, networking: Fields, given: Given, file: Place) -> Draft:
+    """Return a draft with the settings that no patch can change."""
+    draft = Draft(
+        {
+            "name": PREFIX + name,
+            "addons": dict.fromkeys(LEFT_OUT, False),
+            "defaultStorageClass": "standard",
+            "publishNodePorts": False,
+        }
+    )
+    place = file / "networking"
+    port = networking["apiServerPort"] if networking["apiServerPort"] > 0 else given.free_port
+    draft.set(("outside",), f"{networking['apiServerAddress']}:{port}", place / "apiServerAddress")
+    draft.set(("network", "ipFamily"), networking["ipFamily"], place / "ipFamily")
+    if networking["disableDefaultCNI"]:
+        draft.set(("network", "podNetwork"), "none", place / "disableDefaultCNI")
+    if networking["dnsSearch"] is not None:
+        draft.set(("network", "dnsSearch"), list(networking["dnsSearch"]), place / "dnsSearch")
+    return draft
+
+
+def _add_kubeadm(template: Template, translator: kubeadm.Translator) -> None:
+    """Compute the documents that the nodes read, and add them to the draft."""
+    draft, nodes, first = translator.draft, template.cluster["nodes"], translator.first
+    general = list(effective.changes(template.cluster))
+    own = [list(effective.changes(node)) for node in nodes]
+    _warn_of_skipped(template, draft, general, own, first)
+
+    def patched(kind: str, defaults: Document, at: int = first) -> Place:
+        return template.patched(kind, defaults, [*general, *own[at]], draft)
+
+    document = patched(effective.CLUSTER, template.cluster_configuration())
+    cluster = kubeadm.read(kubeadm.CLUSTER, document)
+    _add_ranges(draft, cluster["networking"], document / "networking", translator.file / "networking")
+    _add_hosts(draft, template.name, nodes, translator.file / "nodes")
+    translator.cluster(cluster, document)
+    for at, (node, host) in enumerate(zip(nodes, draft.topology["hosts"], strict=False)):
+        kind = effective.INIT if at == first else effective.JOIN
+        defaults = template.node_configuration(kind, host["name"], host["address"], node["labels"])
+        translator.node(at, patched(kind, defaults, at), is_alone=len(nodes) == 1)
+    translator.kubelet(patched(effective.KUBELET, template.kubelet_configuration()))
+    translator.proxy(patched(effective.PROXY, template.proxy_configuration()))
+    translator.finish()
+
+
+def _warn_of_skipped(
+    template: Template, draft: Draft, general: Sequence[Change], own: Sequence[Sequence[Change]], first: int
+) -> None:
+    for at, given in ((None, general), *enumerate(own)):
+        for change in given:
+            if reason := template.reason_to_skip(change):
+                draft.warn(change.skipped(reason))
+            elif at is not None and (at == first) is (change.kind == effective.JOIN):
+                draft.warn(change.skipped(f"this node does not read its {change.kind}"))
+
+
+def _add_ranges(draft: Draft, networking: Fields, patched: Place, written: Place) -> None:
+    is_dual = draft.topology["network"]["ipFamily"] == "dual"
+    taken = []
+    for name, (ours, _, _) in SUBNETS.items():
+        place = (patched / name).or_else(written / name)
+        try:
+            ranges = [
+                ipaddress.ip_network(each.strip(), strict=False) for each in networking[name].split(",")
+            ]
+        except ValueError:
+            raise place.flaw("must be one network, or two with a comma between them") from None
+        versions = [each.version for each in ranges]
+        if not is_dual and versions != [4]:
+            raise place.flaw("must be one IPv4 network; an IPv6 network needs `ipFamily: dual`")
+        if is_dual and versions != [4, 6]:
+            raise place.flaw(
+                "with `ipFamily: dual`, only an IPv4 network followed by an IPv6 one is supported"
+            )
+        draft.set(("network", ours), str(ranges[0]), place)
+        if is_dual:
+            draft.set(("network", "ipv6", ours), str(ranges[1]), place)
+        taken.append(ranges[0])
+    free = (
+        each for each in HOST_NETWORKS if not any(map(ipaddress.ip_interface(each).network.overlaps, taken))
+    )
+    draft.topology["network"]["router"] = next(free, HOST_NETWORKS[0])
+    draft.set(("network", "clusterDomain"), networking["dnsDomain"], patched / "dnsDomain")
+    draft.origins["network.nodeMaskSize"] = draft.origins["network.pods"]
+
+
+def _add_hosts(draft: Draft, cluster: str, nodes: Sequence[Fields], place: Place) -> None:
+    """Add a host for each node, in the same order and with kind's names, followed by the balancer."""
+    roles = [node["role"] for node in nodes]
+    router = ipaddress.IPv4Interface(draft.topology["network"]["router"]).ip
     for at, node in enumerate(nodes):
-        number, is_worker = roles[: at + 1].count(node["role"]), node["role"] == "worker"
-        host: Document = {
+        number = roles[: at + 1].count(node["role"])
+        host = {
             "name": f"{cluster}-{node['role']}{number if number > 1 else ''}",
-            "role": "worker" if is_worker else fields.BOTH_ROLES,
+            "role": "worker" if node["role"] == "worker" else fields.BOTH_ROLES,
             "address": str(router + 2 + at),
             "labels": dict(node["labels"]),
         }
-        if not is_worker and len(nodes) > 1:
-            host["taints"] = ["{key}:{effect}".format_map(CONTROL_PLANE_TAINT)]
-            host["labels"]["node.kubernetes.io/exclude-from-external-load-balancers"] = ""
-        hosts.append(host)
-    return [*hosts, {"name": "balancer", "role": "balancer", "address": str(router + 1)}]
+        draft.append("hosts", host, place / at)
+    draft.append("hosts", {"name": "balancer", "role": "balancer", "address": str(router + 1)}, place)
+
+
+def _minor(image: str, given: Given) -> int:
+    """Return the version that the project's patches were written for, even if the cluster runs another."""
+    found = re.search(r":v?1\.(\d{1,3})", image.rpartition("/")[2]) or re.match(
+        r"v?1\.(\d\d)", given.other_version
+    )
+    return int(found[1]) if found else version.MINORS[-1]
 
 
 def _release(where: str, image: str, given: Given, warnings: list[str]) -> str:
@@ -236,60 +334,17 @@ def _version(nodes: Sequence[Fields], given: Given, warnings: list[str]) -> str:
     return str(releases[0])
 
 
-def _host_ports(nodes: Sequence[Fields], hosts: Sequence[Fields]) -> Iterator[Document]:
+def _add_ports(draft: Draft, nodes: Sequence[Fields], place: Place, spare: Iterator[int]) -> None:
     for at, node in enumerate(nodes):
         for number, port in enumerate(node["extraPortMappings"]):
-            if not port["hostPort"]:
-                where = f"nodes[{at}].extraPortMappings[{number}].hostPort"
-                raise Invalid(
-                    where, "a random port is not supported, since only Docker could tell it; name one"
-                )
-            yield {
-                "host": hosts[at]["name"],
+            here = place / at / "extraPortMappings" / number
+            entry = {
+                "host": draft.topology["hosts"][at]["name"],
                 "port": port["containerPort"],
                 "protocol": port["protocol"],
                 "listenAddress": port["listenAddress"],
-                "listenPort": port["hostPort"],
+                "listenPort": port["hostPort"] if port["hostPort"] > 0 else next(spare, 0),
             }
-
-
-def _folder(mount: Fields, base: Path) -> Path:
-    return Path(os.path.normpath(base / os.path.expanduser(mount["hostPath"])))  # noqa: PTH111
-
-
-def _shares(nodes: Sequence[Fields], hosts: Sequence[Fields], folder: Path) -> Iterator[Document]:
-    for at, node in enumerate(nodes):
-        for number, mount in enumerate(node["extraMounts"]):
-            where = f"nodes[{at}].extraMounts[{number}]"
-            if mount["propagation"] == "Bidirectional":
-                problem = "not supported, because a node never mounts on the machine; use HostToContainer"
-                raise Invalid(f"{where}.propagation", problem)
-            if mount["propagation"] != "None" and mount["readOnly"]:
-                problem = "not supported with `readOnly`, because later mounts would be writable; remove one"
-                raise Invalid(f"{where}.propagation", problem)
-            if mount["selinuxRelabel"]:
-                raise Invalid(f"{where}.selinuxRelabel", "not supported; remove it")
-            yield {
-                "hosts": [hosts[at]["name"]],
-                "folder": str(_folder(mount, folder)),
-                "at": mount["containerPath"],
-                "writable": not mount["readOnly"],
-            }
-
-
-def _apply_patches(cluster: Fields, nodes: Sequence[Fields], topology: Document) -> list[str]:
-    """Apply all patches to the topology, and return a warning for each that no node reads."""
-    for number, patch in enumerate(cluster["containerdConfigPatches"]):
-        with inside(f"containerdConfigPatches[{number}]"):
-            containerd.apply(patch, topology)
-    warnings, first = [], [node["role"] for node in nodes].index(CONTROL_PLANE)
-    for at, node in enumerate(nodes):
-        host = topology["hosts"][at]
-        for number, patch in enumerate(cluster["kubeadmConfigPatches"]):
-            with inside(f"kubeadmConfigPatches[{number}]"):
-                kubeadm.apply(patch, topology, host, is_first=at == first)
-        for number, patch in enumerate(node["kubeadmConfigPatches"]):
-            with inside(where := f"nodes[{at}].kubeadmConfigPatches[{number}]"):
-                unread = kubeadm.apply(patch, topology, host, is_first=at == first)
-            warnings += [f"{where}: as in kind, this node does not read its {kind}" for kind in unread]
-    return warnings
+            draft.append("hostPorts", entry, here, listenPort="hostPort")
+            if port["hostPort"] <= 0:
+                draft.warn(here.flaw(f"it has no `hostPort`, so it gets the port {entry['listenPort']}"))

@@ -1,14 +1,11 @@
 """Value types for the fields of kind's configuration. Pure."""
 
-from __future__ import annotations
-
-import contextlib
-from collections.abc import Iterator
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, NoReturn
 
 from apimachinery.userfiles.nodes import Invalid, Node
-from apimachinery.userfiles.shapes import Field, Shape
+from apimachinery.userfiles.shapes import Anything, Field
 
 
 @dataclass(frozen=True)
@@ -22,26 +19,32 @@ class Unsupported:
         raise Invalid(where, f"not supported; {self.instead}")
 
 
-def unsupported(name: str, instead: str) -> Field:
+@dataclass(frozen=True)
+class Only:
+    """A field that Hardway honours only if it has one of these values."""
+
+    values: Sequence[object]
+    title: str = "a fixed value"
+
+    def read(self, node: Node, where: str) -> Any:
+        if node.plain() not in self.values:
+            usual = self.values[0]
+            raise Invalid(
+                where, f"only {str(usual).lower() if isinstance(usual, bool) else usual} is supported"
+            )
+        return node.plain()
+
+
+def unsupported(name: str, instead: str = "remove it") -> Field:
     """Declare a field that is refused unless it is empty."""
     return Field(name, Unsupported(instead), None, optional=True)
 
 
-@dataclass(frozen=True)
-class EvenIfEmpty:
-    """A list for which an empty value differs from a missing one."""
-
-    shape: Shape
-    title: str = "a list"
-
-    def read(self, node: Node, where: str) -> Any:
-        return None if node.value is None else self.shape.read(node, where)
+def only(name: str, *values: object) -> Field:
+    """Declare a field that is refused unless it is empty or has one of these values."""
+    return Field(name, Only(values), None, optional=True)
 
 
-@contextlib.contextmanager
-def inside(where: str) -> Iterator[None]:
-    """Report a problem in the text of a patch at the place of that patch in the file."""
-    try:
-        yield
-    except Invalid as error:
-        raise Invalid(where, str(error)) from None
+def moot(*names: str) -> list[Field]:
+    """Declare fields that concern only how kubeadm builds a cluster, and not the resulting cluster."""
+    return [Field(name, Anything(), None) for name in names]

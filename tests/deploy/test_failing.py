@@ -46,7 +46,7 @@ class Host:
                 return {"store": from_supervisor("store", life.to_json(now))}
 
 
-def up(folder: Path, host: Any, needs: float, warn: Callable[[str], None] = pytest.fail) -> float:
+def up(folder: Path, host: Any, needs: float, warn: Callable[[str], None] | None = pytest.fail) -> float:
     """Wait as `up` does for a goal that takes `needs` seconds. Returns the seconds."""
     time, start = host.time, host.time.now
     watch = Watch(State("lab", folder), [host], warn, time, time.sleep)
@@ -93,6 +93,20 @@ def test_the_router_gets_one_warning(tmp_path: Path) -> None:
     warnings: list[str] = []
     up(tmp_path, Host(ROUTER, Time(), 0.01, mended=1000), 30, warnings.append)
     assert len(warnings) == 1 and warnings[0].startswith("warning: router: store cannot start")
+
+
+def test_a_router_that_is_needed_fails_the_wait(tmp_path: Path) -> None:
+    with pytest.raises(CannotStart, match="router: store cannot start"):
+        up(tmp_path, Host(ROUTER, Time(), 0.01, mended=1000), 30, None)
+
+
+def test_a_gateway_that_never_reports_fails_the_wait(tmp_path: Path) -> None:
+    state = State("lab", tmp_path)
+    with pytest.raises(CannotStart, match="gateway has not started"):
+        failing.wait_for_router(state, timeout=0)
+    (state.host(ROUTER) / "var-lib").mkdir(parents=True)
+    (state.host(ROUTER) / "var-lib/doors.json").write_text("[]")
+    failing.wait_for_router(state, timeout=0)
 
 
 def test_an_image_that_cannot_be_built_ends_the_wait(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

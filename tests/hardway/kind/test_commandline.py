@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from componentbase import mountinfo, version
-from deploy.bringup import clusters
+from deploy.bringup import clusters, crashloop
 from deploy.gateway import urls
 from deploy.gateway.services import HOST_PORT
 from deploy.plan import sizes
@@ -243,3 +243,17 @@ def test_the_configuration_can_come_from_a_socket(
         monkeypatch.setattr("sys.stdin", stdin)
         assert main.main(["create", "cluster", "--config=-"]) == (0 if ran else 1)
     assert message in capsys.readouterr().err
+
+
+def test_a_gateway_that_does_not_start_fails_the_command(
+    states: Path,
+    ran: list[tuple[str, ...]],
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    def fail(state: object) -> None:
+        raise crashloop.CannotStart("router: gateway cannot start")
+
+    monkeypatch.setattr(crashloop, "wait_for_router", fail)
+    assert create(states, "", "--quiet") == 1 and ran[-1][0] == "clean"
+    assert "gateway cannot start" in capsys.readouterr().err

@@ -7,33 +7,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from apimachinery.userfiles.nodes import Invalid, document
-from deploy import topology
+from apimachinery.userfiles.nodes import Invalid
+from deploy.gateway import plan
 from deploy.plan import configs
 from deploy.plan.units import units_for
-from deploy.topology import HostPort, Share, Topology
-from hardway.kind import config
-
-HEAD = "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n"
-MACHINE = configs.Machine(restrict_oom=False)
-
-
-def translate(text: str, **given: str) -> config.Translation:
-    root = document((text if "apiVersion: kind" in text else HEAD + text).encode())
-    return config.translate(root, config.Given(folder=Path("/project"), free_port=40000, **given))
-
-
-def parsed(text: str, **given: str) -> Topology:
-    return topology.parse(translate(text, **given).topology)
-
-
-def flags(found: Topology, host: str, unit: str) -> dict[str, str]:
-    units = units_for(found, found.host(host), cgroup_root="/")
-    return dict(next(each for each in units if each.name == unit).flags)
-
-
-def patches(*texts: str) -> str:
-    return yaml.safe_dump({"kubeadmConfigPatches": list(texts)})
+from deploy.topology import HostPort, Share
+from tests.hardway.kind.translated import MACHINE, flags, parsed, patches, translate
 
 
 def test_the_default_is_one_node_that_runs_everything_without_addons_that_kind_lacks() -> None:
@@ -146,10 +125,11 @@ def test_the_first_control_plane_node_reads_init_and_the_others_read_join() -> N
     join = "{kind: JoinConfiguration, nodeRegistration: {kubeletExtraArgs: {node-labels: a=join}}}"
     text = patches(init, join) + f"nodes: [{{}}, {{role: worker, kubeadmConfigPatches: ['{init}']}}]"
     found = parsed(text)
-    assert [flags(found, host.name, "kubelet")["node-labels"] for host in found.nodes] == ["a=init", "a=join"]
+    assert [host.labels["a"] for host in found.nodes] == ["init", "join"]
     assert found.nodes[0].takes_any_pod
     assert translate(text).warnings == [
-        "nodes[1].kubeadmConfigPatches[0]: as in kind, this node does not read its InitConfiguration"
+        "line 7: nodes[1].kubeadmConfigPatches[0]: skipped, as in kind: "
+        "this node does not read its InitConfiguration"
     ]
 
 
@@ -191,7 +171,6 @@ def test_mirrors() -> None:
         ("nodes: [{image: 'kindest/node:v1.27.3'}]", r"nodes\[0\].image: 'v1.27.3' is not a version"),
         ("nodes: [{image: 'mine:v1.35.0'}]", "nodes do not run from an image"),
         ("nodes: [{}, {image: 'kindest/node:v1.34.0'}]", "all nodes must have one version"),
-        ("nodes: [{extraPortMappings: [{containerPort: 80}]}]", "hostPort: a random port"),
         (
             "nodes: [{extraMounts: [{hostPath: a, containerPath: /a, propagation: Bidirectional}]}]",
             "propagation: not",
@@ -212,17 +191,17 @@ def test_mirrors() -> None:
         ("featureGates: {Bygone: true}", "featureGates.Bygone: unrecognized"),
         ("networking: {ipFamily: ipv6}", "use dual"),
         ("networking: {podSubnet: 'fd00::/56'}", "needs `ipFamily: dual`"),
-        ("networking: {dnsSearch: [a]}", "dnsSearch: not supported"),
-        ("kubeadmConfigPatchesJSON6902: [{kind: ClusterConfiguration}]", "JSON6902: not supported"),
+        ("networking: {ipFamily: dual, podSubnet: 10.1.0.0/16}", "podSubnet: with `ipFamily: dual`"),
+        ("networking: {ipFamily: dual, serviceSubnet: 'fd00::/112,10.1.0.0/16'}", "IPv4 network followed by"),
+        ("networking: {serviceSubnet: 10.244.0.0/24}", "networking.serviceSubnet: overlaps"),
+        ("runtimeConfig: {resource.k8s.io/v1alpha3: true}", "runtimeConfig: resource.k8s.io/v1alpha3 is not"),
         (
             patches("{kind: ClusterConfiguration, etcd: {external: {a: b}}}"),
-            r"Patches\[0\]: etcd.external: not supported",
+            "ClusterConfiguration.etcd.external: not supported",
         ),
-        (patches("{kind: ResetConfiguration}"), r"Patches\[0\]: kind: must be one of"),
-        (patches("maxPods: 3"), r"Patches\[0\]: kind: required"),
         (
             "containerdConfigPatches: ['[debug]\n\n  level=\"debug\"']",
-            r"Patches\[0\]: debug.level: not supported",
+            "debug.level: not supported",
         ),
         ("containerdConfigPatches: ['[']", "not TOML"),
     ],
@@ -230,3 +209,18 @@ def test_mirrors() -> None:
 def test_anything_else_is_refused_by_name(text: str, message: str) -> None:
     with pytest.raises(Invalid, match=message):
         translate(text)
+
+
+def test_a_cluster_has_kinds_defaults_and_publishes_no_node_ports() -> None:
+    found = parsed("networking: {apiServerAddress: 0.0.0.0}")
+    assert plan.gateway(found, {}).flags["node-address"] == ""
+    assert found.network.proxy_mode == "iptables" and found.certificate_names == ("localhost", "0.0.0.0")
+    assert not yaml.safe_load(configs.kubelet_config(found, MACHINE))["seccompDefault"]
+    (instance,) = yaml.safe_load(configs.cloud_config(found))["instances"]
+    assert instance["providerID"] == "kind://docker/kind/kind-control-plane" and "type" not in instance
+
+
+def test_a_mapping_without_a_host_port_gets_a_free_one() -> None:
+    text = "nodes: [{extraPortMappings: [{containerPort: 80}, {containerPort: 81, hostPort: -1}]}]"
+    assert [each.listen_port for each in parsed(text).host_ports] == [40001, 40002]
+    assert "gets the port 40001" in translate(text).warnings[0]
