@@ -30,7 +30,7 @@ from deploy.images import standard
 from deploy.plan import configs, losses, steps
 from deploy.plan.state import State
 from deploy.plan.steps import STEPS, Step
-from deploy.plan.units import METRICS_PORT, Unit, unit_names, units_for
+from deploy.plan.units import ETC, METRICS_PORT, Unit, unit_names, units_for
 from deploy.system import cgroups, statedir
 from deploy.topology import Host, Topology
 from pki import layout
@@ -92,6 +92,9 @@ class Plan:
         for path, source in self.inventory.host_files(host.name).items():
             if steps.of_file(path) in self.steps:
                 files[path] = (source.read_bytes(), source.stat().st_mode & 0o777)
+        scheduler = files.get(f"{ETC}/scheduler.kubeconfig")
+        if scheduler and self.topology.change_of(host, "scheduler").flags.get("config"):
+            files[f"{ETC}/scheduler.conf"] = scheduler  # a configuration for kubeadm's clusters has this path
         return files
 
     def proxies(self) -> dict[str, dict[str, str]]:

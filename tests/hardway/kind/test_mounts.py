@@ -1,10 +1,15 @@
 """A path that has a meaning on a kind node has that meaning on ours, or is refused."""
 
+from pathlib import Path
+
 import pytest
 import yaml
 
 from apimachinery.userfiles.nodes import Invalid
-from tests.hardway.kind.translated import flags, parsed, patches
+from deploy.bringup.plan import Plan
+from deploy.plan.state import State
+from pki import layout
+from tests.hardway.kind.translated import MACHINE, flags, parsed, patches
 
 NODE = "kind-control-plane"
 
@@ -87,3 +92,11 @@ def test_the_machines_devices_need_no_share() -> None:
 def test_a_path_that_cannot_have_its_meaning_is_refused(path: str) -> None:
     with pytest.raises(Invalid, match=rf"extraMounts\[0\].containerPath: {path.rstrip('/')} is "):
         parsed(mounted(path))
+
+
+def test_a_schedulers_configuration_finds_kubeadms_kubeconfig(tmp_path: Path) -> None:
+    found = parsed(patches("{kind: ClusterConfiguration, scheduler: {extraArgs: {config: /a.yaml}}}"))
+    plan = Plan(found, State(found.name, tmp_path))
+    layout.generate(tmp_path, found.cluster_names())
+    files = plan.files(found.nodes[0], MACHINE)
+    assert files["/etc/kubernetes/scheduler.conf"] == files["/etc/kubernetes/scheduler.kubeconfig"]
