@@ -10,6 +10,7 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
+from componentbase import interrupts
 from deploy import ExpectedError
 
 
@@ -24,11 +25,15 @@ class Busy(ExpectedError):
 @contextlib.contextmanager
 def held(path: Path, cluster: str, purpose: str = "") -> Iterator[None]:
     """Hold the lock during the block. Raises Busy at once if another process holds it."""
-    descriptor = _locked(path, cluster)
-    try:
+    with contextlib.ExitStack() as stack:
+        with interrupts.deferred():
+            stack.callback(_release, _locked(path, cluster), path)
         announce(path, purpose)
         yield
-    finally:
+
+
+def _release(descriptor: int, path: Path) -> None:
+    with interrupts.deferred():
         if _is_at(descriptor, path):  # `clean` deletes a lock file that is in the state folder
             path.unlink(missing_ok=True)
         os.close(descriptor)
