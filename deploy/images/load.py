@@ -9,6 +9,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from componentbase import failures
 from deploy.access.goals import Reporter
 from deploy.advice import hardway
 from deploy.images import cleanup, folder, nodes, sources, stored
@@ -129,7 +130,7 @@ class Loader:
                 self._load(source, title, name, plan)
             except (LoadError, BadImage) as error:
                 failed = 1
-                self._progress.step(f"NOT LOADED  {title}: {error}")
+                self._progress.step(f"NOT LOADED  {title}: {failures.explain(error, (LoadError, BadImage))}")
         return failed
 
     def _load(self, source: str, title: str, name: str | None, plan: folder.Plan | None) -> None:
