@@ -94,8 +94,10 @@ def replacing(
                 _link(unnamed, temporary, path)
         # Even a new file is renamed, because containerd does not notice a CNI file that is only linked.
         temporary.replace(path)
-    except BaseException:
+    except BaseException as error:
         temporary.unlink(missing_ok=True)
+        if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
+            error.filename = error.filename or str(path)  # a failed write names no file
         raise
     if durable:
         sync_folder_if_possible(path.parent)

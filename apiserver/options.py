@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 from urllib.parse import urlsplit
 
+from apimachinery.userfiles.urls import is_url
 from apiserver import addresses
 from componentbase import ciphers, commonflags, dualstack, features, gates, tracingflags, wellknown
 from componentbase.flags import Flags, Values
@@ -218,7 +219,7 @@ def _serving(out: Flags) -> None:
     )
     out.string("external-hostname", "", "The host in URLs of this server (default: --advertise-address).")
     out.string("bind-address", "0.0.0.0", "Address to listen on.")
-    out.integer("secure-port", wellknown.API_PORT, "Port to listen on.")
+    out.port("secure-port", wellknown.API_PORT, "Port to listen on.")
     out.boolean("disable-http2-serving", False, "Serve only HTTP/1.1.")
     out.integer("http2-max-streams-per-connection", 0, "Maximum of requests on one connection; 0 means 1000.")
     out.string(
@@ -432,14 +433,10 @@ def _store_flaws(values: Values) -> Iterator[str]:
     if values.encryption_provider_config_automatic_reload and not values.encryption_provider_config:
         yield "--encryption-provider-config-automatic-reload must be set with --encryption-provider-config"
     for server in values.etcd_servers:
-        url = urlsplit(server if "://" in server else f"//{server}")
-        try:
-            complete = bool(url.hostname and url.port)
-        except ValueError:
-            complete = False
-        if not complete or url.scheme not in ("", "http", "https"):
+        url = server if "://" in server else f"http://{server}"
+        if not is_url(url) or not urlsplit(url).port:
             yield f"--etcd-servers: {server!r} is not http(s)://host:port"
-        elif url.scheme == "https" and not values.etcd_cafile:
+        elif urlsplit(url).scheme == "https" and not values.etcd_cafile:
             yield f"--etcd-servers: {server} needs --etcd-cafile"
 
 

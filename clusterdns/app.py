@@ -23,10 +23,13 @@ def declare_flags() -> flags.Flags:
         "clusterdns", "Resolves the names of services and pods.", version=version.GIT_VERSION
     )
     declared.string("domain", wellknown.CLUSTER_DOMAIN, "The cluster's domain.")
-    declared.string("listen", "0.0.0.0:53", "Address for DNS over UDP and TCP.")
+    declared.string("listen", "0.0.0.0:53", "Address for DNS over UDP and TCP.", check=daemon.split_address)
     declared.string("kubeconfig", "", "kubeconfig of the apiserver (default: the pod's service account).")
     declared.strings(
-        "forward", [], "Upstream servers (address or address:port) instead of those in resolv-conf."
+        "forward",
+        [],
+        "Upstream servers (address or address:port) instead of those in resolv-conf.",
+        check=_check_upstreams,
     )
     declared.string("resolv-conf", "/etc/resolv.conf", "File with the upstream servers.")
     declared.integer(
@@ -34,12 +37,29 @@ def declare_flags() -> flags.Flags:
     )
     declared.integer("cache-ttl", cache.MAX_TTL, "Longest time to cache an upstream's response, in seconds.")
     declared.integer("ttl", DEFAULT_TTL, "TTL of cluster names, in seconds.")
-    declared.string("health-listen", "0.0.0.0:8080", "Address of /health; empty for none.")
-    declared.string("ready-listen", "0.0.0.0:8181", "Address of /ready; empty for none.")
-    declared.string("metrics-listen", "0.0.0.0:9153", "Address of /metrics; empty for none.")
+    declared.string(
+        "health-listen", "0.0.0.0:8080", "Address of /health; empty for none.", check=_check_listener
+    )
+    declared.string(
+        "ready-listen", "0.0.0.0:8181", "Address of /ready; empty for none.", check=_check_listener
+    )
+    declared.string(
+        "metrics-listen", "0.0.0.0:9153", "Address of /metrics; empty for none.", check=_check_listener
+    )
     declared.duration("lameduck", 5.0, "Time to serve queries after SIGTERM, while /ready fails.")
     declared.integer("v", 0, "Log verbosity.", short="v")
     return declared
+
+
+def _check_listener(text: str) -> None:
+    if text:
+        daemon.split_address(text)
+
+
+def _check_upstreams(items: list[str]) -> None:
+    for item in items:
+        if "/" not in item:  # or else it is a file like resolv.conf
+            forward.parse_upstream(item)
 
 
 def main(argv: Sequence[str]) -> int:
@@ -51,7 +71,7 @@ def main(argv: Sequence[str]) -> int:
 
 def block_of(values: flags.Values) -> config.Block:
     """The server block that the flags stand for. It is like that of kubeadm. Raises ValueError."""
-    host, port = daemon.split_address(values.listen, "--listen")
+    host, port = daemon.split_address(values.listen)
     domain = config.absolute(values.domain)
     upstreams = tuple(values.forward) or (str(Path(values.resolv_conf).absolute()),)
     return config.Block(

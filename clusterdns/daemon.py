@@ -86,7 +86,7 @@ class Daemon:
         # Old listeners go first, since a wildcard and another address cannot have the same port.
         await self._stop_all_but({cluster, *by_address, *pages})
         for key, page in pages.items():
-            host, port = split_address(key[1], "listener")
+            host, port = split_address(key[1])
             await self._start(key, partial(http.serve, page, host=host, port=port))
         metrics.plugin_enabled.clear()
         for address, by_zone in by_address.items():
@@ -226,9 +226,9 @@ async def _look_for_loop(chain: Chain) -> None:
             )
 
 
-def split_address(text: str, what: str) -> tuple[str, int]:
-    """Split `host:port` or `:port`. Raises ValueError, which names the flag."""
+def split_address(text: str) -> tuple[str, int]:
+    """Split `host:port` or `:port`. Raises ValueError."""
     host, colon, port = text.rpartition(":")
-    if not colon or not port.isdigit():
-        raise ValueError(f"{what}: {text!r} is not host:port")
+    if not colon or not port.isdecimal() or int(port) > 65535:
+        raise ValueError(f"{text!r} is not host:port")
     return host.strip("[]") or "0.0.0.0", int(port)

@@ -98,6 +98,12 @@ def _parse_int(text: str) -> int:
         raise ValueError(f'strconv.ParseInt: parsing "{text}": invalid syntax') from None
 
 
+def _parse_port(text: str) -> int:
+    if not 0 <= (port := _parse_int(text)) <= 65535:
+        raise ValueError("must be between 0 and 65535")
+    return port
+
+
 def _parse_strings(text: str) -> list[str]:
     return text.split(",") if text else []
 
@@ -241,6 +247,9 @@ class Flags:
 
     def integer(self, name: str, default: int = 0, help: str = "", *, short: str = "") -> None:
         self._add(_Flag(name, default, help, "int", _parse_int), short)
+
+    def port(self, name: str, default: int = 0, help: str = "") -> None:
+        self._add(_Flag(name, default, help, "int", _parse_port))
 
     def number(self, name: str, default: float = 0.0, help: str = "") -> None:
         self._add(_Flag(name, default, help, "float", float))

@@ -15,7 +15,7 @@ def add_flags(
     flags: Flags, port: int, purpose: str = "Port of health and metrics; 0 serves neither."
 ) -> None:
     flags.string("bind-address", "0.0.0.0", "Address of the secure port.")
-    flags.integer("secure-port", port, purpose)
+    flags.port("secure-port", port, purpose)
     flags.string("tls-cert-file", "", "Serving certificate; one is made in memory when absent.")
     flags.string("tls-private-key-file", "", "Its key.")
     ciphers.add_flags(flags)

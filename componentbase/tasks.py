@@ -230,10 +230,15 @@ async def failure_of(work: Callable[[], Awaitable[object]]) -> Exception | None:
             task = group.create_task(catching(), name=caller.get_name())
     except asyncio.CancelledError:
         if failures:
-            log.warning("%s failed while it was stopping", caller.get_name(), exc_info=failures.pop())
+            _log_late_failure(caller.get_name(), failures.pop())
         raise
     task.result()  # raises if only the work was cancelled
     return failures.pop() if failures else None
+
+
+def _log_late_failure(name: str, error: Exception) -> None:
+    bug = error if is_unforeseen(error) else None
+    log.warning("%s failed while it was stopping: %s", name, error, exc_info=bug)
 
 
 async def forever(

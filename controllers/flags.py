@@ -166,7 +166,10 @@ def to_options(values: Values) -> Options:
     given["node_cidr_mask_size"], given["node_cidr_mask_size_ipv6"] = _mask_sizes(values)
     if values.legacy_service_account_token_clean_up_period <= 0:
         raise BadFlags("--legacy-service-account-token-clean-up-period must be greater than 0")
-    ca = Path(values.root_ca_file).read_text() if values.root_ca_file else ""
+    try:
+        ca = Path(values.root_ca_file).read_text() if values.root_ca_file else ""
+    except UnicodeDecodeError:
+        raise BadFlags(f"--root-ca-file: {values.root_ca_file} is not a PEM file") from None
     known = {name: given[name] for name in Options.__dataclass_fields__ if name in given}
     return Options(**known, root_ca_pem=ca, signing_files=_signing_files(values))
 

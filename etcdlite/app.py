@@ -13,6 +13,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from componentbase import flags, tasks
+from componentbase.failures import explain
 from componentbase.grpcwire.keepalive import Keepalive
 from etcdlite import configfile, defaults, logoutputs, otherflags, tlsflags
 from etcdlite.consensus import bootstrap
@@ -184,12 +185,19 @@ def _check(given: flags.Values) -> None:
     listeners = ("listen_client_urls", "listen_client_http_urls", "listen_peer_urls", "listen_metrics_urls")
     for flag in (*listeners, "advertise_client_urls"):
         for url in getattr(given, flag):
-            if urlsplit(url).scheme not in ("http", "https") or urlsplit(url).port is None:
+            if not _has_scheme_and_port(url):
                 raise ConfigurationError(f"--{flag.replace('_', '-')}: {url!r} is not http(s)://host:port")
     grpc_addresses = {urlsplit(url).netloc for url in given.listen_client_urls}
     for url in given.listen_client_http_urls:
         if urlsplit(url).netloc in grpc_addresses:
             raise ConfigurationError(f"--listen-client-http-urls: {url} has the same address as a client URL")
+
+
+def _has_scheme_and_port(url: str) -> bool:
+    try:
+        return urlsplit(url).scheme in ("http", "https") and urlsplit(url).port is not None
+    except ValueError:
+        return False
 
 
 def _either(given: flags.Values, name: str) -> Any:
@@ -334,7 +342,7 @@ def main(argv: Sequence[str]) -> int:
         given = read_flags(argv, os.environ)
         logoutputs.setup(given)
     except (flags.FlagError, OSError) as error:
-        print(f"etcdlite: {error}", file=sys.stderr)
+        print(f"etcdlite: {explain(error, (Exception,))}", file=sys.stderr)
         return 1
     faulthandler.enable()  # an unreadable page of the mapped database kills the process: print where
 

@@ -32,7 +32,7 @@ from componentbase.flags import Flags, Values
 from componentbase.stalls import StallMeter
 from componentbase.tasks import Exit, until_one_returns
 from kubeclient.fence import Fence
-from kubeclient.resources import LEASES
+from kubeclient.resources import LEASES, path_segment
 from kubeclient.rest import ConnectionFailed, RestClient, retry_on_conflict
 
 log = logging.getLogger(__name__)
@@ -48,6 +48,10 @@ _STALLED = 0.1  # share of the renew deadline; if the process stood still for lo
 _status = metrics.gauge(
     "leader_election_master_status", "Whether this process is the leader: 1 or 0.", ["name"]
 )
+
+
+class BadTiming(OSError, ValueError):
+    """The durations of the election, from the flags or a configuration file, do not fit together."""
 
 
 class LeaseLost(Exit):
@@ -118,9 +122,17 @@ class LeaderElector:
         rng: Callable[[], float] = random.random,
     ) -> None:
         if not lease_duration > renew_deadline > retry_period * JITTER:
-            raise ValueError("need lease_duration > renew_deadline > 1.2 * retry_period")
-        if lease_duration < 1 or not identity:
-            raise ValueError("need a lease_duration of at least 1 second and an identity")
+            raise BadTiming(
+                f"leader election: the lease duration ({lease_duration:g}s) must be greater than the renew "
+                f"deadline ({renew_deadline:g}s), which must be greater than {JITTER:g} times the retry "
+                f"period ({retry_period:g}s)"
+            )
+        if lease_duration < 1 or retry_period <= 0:
+            raise BadTiming(
+                "leader election: the lease duration must be at least 1s, and the retry period above 0"
+            )
+        if not identity:
+            raise ValueError("leader election needs an identity")
         self._client = client
         self._namespace = namespace
         self._name = name
@@ -149,8 +161,10 @@ class LeaderElector:
         )
         flags.duration("leader-elect-retry-period", RETRY_PERIOD, "Time between attempts.")
         flags.string("leader-elect-resource-lock", "leases", "Kind of lock.", choices=("leases",))
-        flags.string("leader-elect-resource-name", lease, "Name of the lease.")
-        flags.string("leader-elect-resource-namespace", NAMESPACE, "Namespace of the lease.")
+        flags.string("leader-elect-resource-name", lease, "Name of the lease.", check=path_segment)
+        flags.string(
+            "leader-elect-resource-namespace", NAMESPACE, "Namespace of the lease.", check=path_segment
+        )
 
     @classmethod
     def from_flags(cls, client: RestClient, values: Values, identity: str) -> Self:

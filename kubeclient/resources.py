@@ -45,12 +45,12 @@ class GVR[Kind: AnyObject = Any](NamedTuple):
         if name == "" or (name is None and subresource):
             raise ValueError(f"{self.qualified} needs a name")
         root = f"/apis/{self.group}/{self.version}" if self.group else f"/api/{self.version}"
-        scope = f"/namespaces/{_segment(namespace)}" if self.namespaced and namespace else ""
-        tail = f"/{_segment(name)}" if name is not None else ""
+        scope = f"/namespaces/{path_segment(namespace)}" if self.namespaced and namespace else ""
+        tail = f"/{path_segment(name)}" if name is not None else ""
         return root + scope + f"/{self.resource}" + tail + (f"/{subresource}" if subresource else "")
 
 
-def _segment(text: str) -> str:
+def path_segment(text: str) -> str:
     """A quoted path segment. Names in the API rarely need quoting, so that case is fast."""
     if text in (".", "..") or "/" in text:
         raise ValueError(f"{text!r} cannot be a path segment")

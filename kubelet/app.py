@@ -99,6 +99,13 @@ def settings_from(values: Values) -> Settings:
     if not values.kubeconfig:
         config = flags.without_api_server(config, values)
     name = (values.hostname_override or socket.gethostname()).strip().lower()
+    if not name.isascii() or "/" in name or not name.isprintable():
+        raise ConfigurationError(f"--hostname-override: {name!r} cannot be the name of a Node")
+    if config.runtime_endpoint.startswith(f"{EMBEDDED}:"):
+        try:
+            parse_endpoint(config.runtime_endpoint)
+        except ValueError as error:
+            raise ConfigurationError(str(error)) from None
     ips = choose_node_ips(values.node_ip, name)
     external = values.cloud_provider == "external"
     return Settings(

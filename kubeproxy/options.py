@@ -60,7 +60,7 @@ def declare_flags() -> Flags:
     flags.string("kubeconfig", "", "The kubeconfig to use when the configuration file names none.")
     flags.boolean("cleanup", False, "Remove this proxy's rules and exit.")
     flags.boolean("policies-only", False, "Only enforce NetworkPolicies, beside another proxy.")
-    flags.integer("policy-metrics-port", 0, "With --policies-only, serve /metrics and /healthz on loopback.")
+    flags.port("policy-metrics-port", 0, "With --policies-only, serve /metrics and /healthz on loopback.")
     for name, (field, declare) in FIELDS.items():
         declare(flags, name, help=f"Sets {field} if there is no --config.")
     commonflags.add_master(flags)

@@ -120,7 +120,11 @@ def _kubelet_context(values: Values) -> ssl.SSLContext:
         )
     if values.kubelet_insecure_tls:
         config = replace(config, ca_file=None)
-    return transport.following_files(replace(config, insecure=values.kubelet_insecure_tls, server_name=""))
+    files = ", ".join(str(file) for file in (config.ca_file, config.cert_file, config.key_file) if file)
+    config = replace(
+        config, insecure=values.kubelet_insecure_tls, server_name="", origin=files or config.origin
+    )
+    return transport.following_files(config)
 
 
 class Replica:

@@ -44,7 +44,7 @@ class Kubeconfig:
     cert_file: Path | None = None
     key_file: Path | None = None
     token_file: Path | None = None
-    origin: str = dataclasses.field(default="", compare=False)  # the kubeconfig's own path, for messages
+    origin: str = dataclasses.field(default="", compare=False)  # the file that an error message names
 
     @property
     def user_files(self) -> tuple[Path, ...]:

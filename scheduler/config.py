@@ -15,6 +15,7 @@ from apimachinery.userfiles import configfile
 from componentbase import commonflags, features
 from componentbase.flags import parse_duration
 from kubeclient import leaderelection
+from kubeclient.resources import path_segment
 from scheduler import pernode, pluginargs
 from scheduler.framework import POINTS, Plugin, Profile
 from scheduler.pluginargs import ConfigError, integer
@@ -173,6 +174,11 @@ def _leader_election(entry: Mapping[str, Any]) -> LeaderElection:
         resource_name=entry.get("resourceName") or usual.resource_name,
         resource_namespace=entry.get("resourceNamespace") or usual.resource_namespace,
     )
+    for name in ("resourceName", "resourceNamespace"):
+        try:
+            path_segment(entry.get(name) or "")
+        except ValueError as error:
+            raise ConfigError(f"leaderElection.{name}: {error}") from None
     if election.leader_elect and (entry.get("resourceLock") or "leases") != "leases":
         raise ConfigError('leaderElection.resourceLock: only "leases" is supported')
     return election

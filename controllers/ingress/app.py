@@ -24,8 +24,8 @@ def declare_flags() -> Flags:
     flags.string("kubeconfig", "", "How to reach the API; without it the pod's service account is used.")
     flags.string("folder", DEFAULTS.folder, "Where HAProxy reads haproxy.cfg, and has its master.sock.")
     flags.string("bind-address", DEFAULTS.address, "The address on which HAProxy listens.")
-    flags.integer("health-port", DEFAULTS.health_port, "The port on which HAProxy serves /ready.")
-    flags.integer("first-port", loadbalancers.FIRST_PORT, "The lowest port on which HAProxy takes requests.")
+    flags.port("health-port", DEFAULTS.health_port, "The port on which HAProxy serves /ready.")
+    flags.port("first-port", loadbalancers.FIRST_PORT, "The lowest port on which HAProxy takes requests.")
     return flags
 
 

@@ -10,6 +10,7 @@ from controllers.localpath.controller import LocalPathController
 from controllers.localpath.plan import SHARED_DIRECTORY, Settings
 from controllers.options import Options
 from kubeclient.manager.loops import run_controllers
+from kubeclient.resources import path_segment
 from kubeclient.rest import RestClient
 
 AGENT = "local-path-provisioner"
@@ -21,7 +22,7 @@ def declare_flags() -> Flags:
     flags.string("kubeconfig", "", "How to reach the API; without it the pod's service account is used.")
     flags.string("provisioner-name", DEFAULTS.provisioner, "The name storage classes call it by.")
     flags.string("directory", DEFAULTS.directory, "Where the volumes are, on every node.")
-    flags.string("namespace", DEFAULTS.namespace, "Where the helper pods run.")
+    flags.string("namespace", DEFAULTS.namespace, "Where the helper pods run.", check=path_segment)
     flags.string("helper-image", DEFAULTS.helper_image, "An image with mkdir and rm.")
     flags.boolean("shared-directory", False, f"All nodes share {SHARED_DIRECTORY}, so offer ReadWriteMany.")
     return flags

@@ -69,7 +69,7 @@ def declare_flags() -> flags.Flags:
     declared.string(
         "hosts", "", "The addresses of the cluster's hosts, which may pull images from the gateway."
     )
-    declared.integer("registry-port", 0, "The local registry's port on localhost; 0 to disable.")
+    declared.port("registry-port", 0, "The local registry's port on localhost; 0 to disable.")
     declared.string("hosts-ipv6", "", "The hosts' IPv6 subnet, used for IPv6-only Services.")
     declared.string("registry-listen", "", "The address at which hosts pull from the local registry.")
     declared.string("registry-pods", "", "The pods' address range, if pods and hosts may push.")

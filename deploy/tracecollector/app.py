@@ -76,5 +76,5 @@ async def run(values: Values) -> None:
 
 def main(argv: Sequence[str]) -> int:
     flags = Flags("tracecollector", "Writes the spans of this host's daemons to stdout.")
-    flags.integer("port", wellknown.OTLP_PORT, "Port on 127.0.0.1 for OTLP over gRPC.")
+    flags.port("port", wellknown.OTLP_PORT, "Port on 127.0.0.1 for OTLP over gRPC.")
     return daemon.main("tracecollector", flags, run, argv)

@@ -23,7 +23,7 @@ def declare_flags() -> Flags:
     flags = Flags("webui", "Serves the page that shows the cluster's objects.", version=version.GIT_VERSION)
     flags.string("kubeconfig", "", "Proxy API requests with these credentials. If unset, only serve files.")
     flags.string("bind-address", LOOPBACK, "The address to listen on. Must be loopback with a kubeconfig.")
-    flags.integer("port", 0, "The port to listen on, or 0 for any free port.")
+    flags.port("port", 0, "The port to listen on, or 0 for any free port.")
     flags.string("libraries", "", "The folder with the page's JavaScript libraries. If unset, download them.")
     flags.string("advice-for", "", "How the commands that the page shows select the cluster.")
     flags.integer("v", 0, "Log verbosity.", short="v")

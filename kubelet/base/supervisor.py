@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable
 
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
+from componentbase.failures import explain
 from componentbase.tasks import failure_of
 from kubeclient.store import CacheMutatedError
 
@@ -35,8 +36,9 @@ async def supervise(name: str, work: Callable[[], Awaitable[None]], clock: Clock
         if clock.monotonic() - began > STEADY:
             backoff.reset()
         delay = backoff.next()
-        log.error("%s failed: %s", name, reason(error), exc_info=error, extra={"retry": f"{delay:.1f}s"})
-        del error  # its traceback would keep the failed work's objects while the next attempt runs
+        bug = error if explain(error) is None else None
+        log.error("%s failed: %s", name, reason(error), exc_info=bug, extra={"retry": f"{delay:.1f}s"})
+        del error, bug  # the traceback would keep the failed work's objects while the next attempt runs
         await clock.sleep(delay)
 
 

@@ -96,6 +96,16 @@ def url(value: Any) -> str:
     return str(value)
 
 
+def socket_url(value: Any) -> str:
+    if text(value) and not value.startswith("unix://"):
+        raise ValueError(f"{value!r} is not supported: use unix:// and the path of the socket")
+    return str(value)
+
+
+def runtime_endpoint(value: Any) -> str:
+    return str(value) if text(value).startswith("embedded:") else socket_url(value)
+
+
 def headers(value: Any) -> dict[str, tuple[str, ...]]:
     if not isinstance(value, Mapping):
         raise TypeError("expected a list of values for each header")
@@ -218,8 +228,8 @@ USED: Mapping[str, Field] = {
     "seccompDefault": Field("seccomp_default", flag, True),
     "registerWithTaints": Field("taints", objects),
     "registerNode": Field("register_node", flag, True),
-    "containerRuntimeEndpoint": Field("runtime_endpoint", text),
-    "imageServiceEndpoint": Field("image_endpoint", text),
+    "containerRuntimeEndpoint": Field("runtime_endpoint", runtime_endpoint),
+    "imageServiceEndpoint": Field("image_endpoint", socket_url),
     "failCgroupV1": Field("fail_cgroup_v1", flag, True),
 }
 

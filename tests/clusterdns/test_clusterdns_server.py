@@ -335,9 +335,9 @@ def test_resolv_conf(tmp_path: Path) -> None:
 
 
 def test_listen_addresses() -> None:
-    assert daemon.split_address(":8080", "--x") == ("0.0.0.0", 8080)
-    with pytest.raises(ValueError, match="--x: 'eighty' is not host:port"):
-        daemon.split_address("eighty", "--x")
+    assert daemon.split_address(":8080") == ("0.0.0.0", 8080)
+    with pytest.raises(ValueError, match="'eighty' is not host:port"):
+        daemon.split_address("eighty")
 
 
 # -- the cache, CNAMEs that leave the cluster, and what is refused ------------------------------------------

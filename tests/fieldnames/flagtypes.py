@@ -25,6 +25,7 @@ RUN_INSIDE = {"hardway": ("kubelet", "kubeproxy")}  # the simulation parses thei
 TYPES = {
     "string": "str",
     "integer": "int",
+    "port": "int",
     "number": "float",
     "duration": "float",
     "boolean": "bool",
