@@ -288,7 +288,7 @@ def test_observation_counts_changes_by_its_own_clock() -> None:
 
 def test_unusable_timings_are_refused() -> None:
     client: Any = LeaseStore()
-    with pytest.raises(ValueError, match="lease_duration > renew_deadline"):
+    with pytest.raises(ValueError, match="must be greater than the renew deadline"):
         LeaderElector(client, namespace="n", name="x", identity="a", lease_duration=5)
 
 
@@ -403,6 +403,8 @@ def test_the_fence_counts_from_when_a_renewal_was_sent_and_stops_the_work_meanwh
 @pytest.mark.parametrize("was_written", [False, True])
 def test_a_renewal_without_a_response_is_tried_again_in_time(was_written: bool) -> None:
     class Hanging(LeaseStore):
+        server = "https://api"
+
         hangs = True
 
         async def update(self, gvr: GVR, obj: dict[str, Any]) -> dict[str, Any]:
