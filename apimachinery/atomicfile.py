@@ -64,12 +64,20 @@ def write_for_owner(path: Path, content: bytes, mode: int = PUBLIC) -> bool:
 
 @contextlib.contextmanager
 def replacing(
-    path: Path, mode: int = PUBLIC, *, durable: bool = True, modified_ns: int | None = None
+    path: Path,
+    mode: int = PUBLIC,
+    *,
+    durable: bool = True,
+    modified_ns: int | None = None,
+    watched: bool = True,
 ) -> Iterator[BinaryIO]:
     """Yield a new file, which takes the place of `path` if the block raises nothing.
 
     The file gets `mode` whatever the umask is, and `modified_ns` as its modification time. `durable=False`
     does not wait for the disk. That suits a file which only describes running processes.
+
+    A complete file has a hidden name for an instant, and is then renamed, because containerd does not notice
+    a CNI file that is only linked. With `watched=False`, a new file gets its final name at once.
     """
     # Each writer has a name of its own, so that two at once do not mix their content.
     temporary = path.with_name(f".{path.name}.{os.urandom(4).hex()}.tmp")
@@ -90,10 +98,11 @@ def replacing(
                 os.utime(descriptor, ns=(modified_ns, modified_ns))
             if durable:
                 os.fsync(descriptor)
+            is_direct = unnamed is not None and not watched and not os.path.lexists(path)
             if unnamed is not None:
-                _link(unnamed, temporary, path)
-        # Even a new file is renamed, because containerd does not notice a CNI file that is only linked.
-        temporary.replace(path)
+                _link(unnamed, path if is_direct else temporary, path)
+        if not is_direct:
+            temporary.replace(path)
     except BaseException as error:
         temporary.unlink(missing_ok=True)
         if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
@@ -113,10 +122,10 @@ def _open_unnamed(folder: Path) -> int | None:
         return None  # if the cause is not the missing feature, a named file fails in the same way
 
 
-def _link(descriptor: int, temporary: Path, target: Path) -> None:
-    """Give an unnamed file the name `temporary`. An error names `target`."""
+def _link(descriptor: int, name: Path, target: Path) -> None:
+    """Give an unnamed file a name. An error names `target`."""
     try:
-        os.link(f"{_DESCRIPTORS}/{descriptor}", temporary, follow_symlinks=True)
+        os.link(f"{_DESCRIPTORS}/{descriptor}", name, follow_symlinks=True)
     except OSError as error:
         raise OSError(error.errno, error.strerror, str(target)) from None
 

@@ -71,7 +71,7 @@ class Output:
             raise ForeignFile(f"{path} is not a regular file, so it cannot be replaced with {self.title}")
         target = path.resolve() if strictpath.is_symlink(path) else path
         atomicfile.remove_leftovers(target)
-        with atomicfile.replacing(target, atomicfile.PRIVATE) as file:
+        with atomicfile.replacing(target, atomicfile.PRIVATE, watched=False) as file:
             yield file
             self.check(path)  # another program may have created the file in the meantime
 
@@ -84,7 +84,9 @@ def _replace(path: Path, content: bytes) -> bool:
     umask = os.umask(0o077)
     os.umask(umask)
     try:
-        with atomicfile.replacing(path, stat.S_IMODE(old.st_mode) if old else 0o666 & ~umask) as file:
+        with atomicfile.replacing(
+            path, stat.S_IMODE(old.st_mode) if old else 0o666 & ~umask, watched=False
+        ) as file:
             file.write(content)
             if old:
                 os.fchown(file.fileno(), old.st_uid, old.st_gid)

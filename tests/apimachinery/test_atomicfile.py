@@ -83,6 +83,15 @@ def test_an_unfinished_file_has_no_name(tmp_path: Path, names: list[str]) -> Non
     assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {"key.pem": b"key"}
 
 
+def test_a_new_file_that_nobody_watches_never_has_a_hidden_name(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(os, "replace", lambda *_: pytest.fail("it was renamed"))
+    with atomicfile.replacing(tmp_path / "backup.tar", watched=False) as file:
+        file.write(b"key")
+    assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {"backup.tar": b"key"}
+
+
 def test_only_the_leftovers_of_this_file_are_removed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr(os, "O_TMPFILE")
     with atomicfile.replacing(tmp_path / "a[1]"):
