@@ -24,7 +24,7 @@ from hardway.status.images import megabytes
 
 LOADING = "loading images"  # the purpose with which `load` holds the cluster's lock
 BUSY_TIMEOUT = 60.0  # seconds to wait for a command other than `load`, such as `up`
-QUEUE_TIMEOUT = 3600.0  # seconds to wait for other loads
+QUEUE_TIMEOUT = 3600.0  # seconds to wait for another load
 POLL = 0.1
 
 
@@ -116,23 +116,18 @@ def _locked(context: Context) -> Iterator[Context]:
         # The lock is inside the cluster's namespaces. It is not needed, since these nodes get no copies.
         yield context.reread(context)
         return
-    began, has_waited = time.monotonic(), False
+    deadlines: dict[tuple[str, str], float] = {}  # one for each holder of the lock
     with contextlib.ExitStack() as held:
         while True:
             try:
                 current = held.enter_context(context.locked(LOADING))
                 break
             except Busy as busy:
-                if time.monotonic() - began >= (QUEUE_TIMEOUT if busy.purpose == LOADING else BUSY_TIMEOUT):
+                if not deadlines:
+                    print(f"waiting, because {busy}", flush=True)
+                now, timeout = time.monotonic(), QUEUE_TIMEOUT if busy.purpose == LOADING else BUSY_TIMEOUT
+                if now >= deadlines.setdefault((str(busy), busy.purpose), now + timeout):
                     raise
-                if not has_waited:
-                    print(
-                        "waiting for another load to finish"
-                        if busy.purpose == LOADING
-                        else f"waiting: {busy}",
-                        flush=True,
-                    )
-            has_waited = True
             time.sleep(POLL)
         yield current
 
