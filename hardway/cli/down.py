@@ -53,12 +53,9 @@ def _stop(context: Context, *, at_once: bool = False) -> int:
 
 def check_removable(context: Context) -> None:
     """Raise ValueError if `clean` would stop the cluster, but then refuse to delete its files."""
-    state = context.state
     if not context.topology.on_machines:
-        down.refuse_foreign(state)
-    if not state.run.exists():
-        state.refuse_running()
-    folder.check_empty(state.root)
+        down.refuse_foreign(context.state)
+    folder.check_empty(context.state.root)
 
 
 def clean(context: Context) -> int:
@@ -69,6 +66,7 @@ def clean(context: Context) -> int:
 
 def remove_state(context: Context) -> None:
     """Delete the files of a stopped local cluster, and remove its context from the user's kubeconfig."""
+    context.state.refuse_running()  # such hosts were out of reach, so nothing has changed yet
     forget_context(context)
     print(down.clean(context.state))
 
