@@ -109,6 +109,7 @@ class Translator:
     draft: Draft
     mounted: list[Mount]
     logins: Document = field(default_factory=dict)
+    _on_localhost: dict[str, str] = field(default_factory=dict)  # the URLs of a container, and of its port
 
     def run(self, cluster: Mapping[str, Any]) -> None:
         """Raises Invalid."""
@@ -125,6 +126,9 @@ class Translator:
                     self._cri(tuple(rest), setting)
                 case _:
                     raise setting.place.flaw(f"not supported; {INSTEAD}")
+        for entry in self.draft.topology.get("registries", {}).values():
+            if "mirrors" in entry:
+                entry["mirrors"] = [self._on_localhost.get(url.rstrip("/"), url) for url in entry["mirrors"]]
 
     def _cri(self, path: tuple[str, ...], setting: Setting) -> None:
         match path:
@@ -151,6 +155,7 @@ class Translator:
             self._set(registry, "mirrors", urls, setting)
         elif self.draft.topology.get("localRegistry", int(local[1])) == int(local[1]):
             self.draft.set(("localRegistry",), int(local[1]), setting.place)
+            self._on_localhost |= {url.rstrip("/"): f"http://localhost:{local[1]}" for url in urls}
         else:
             raise setting.place.flaw("a cluster has only one registry on localhost; remove one of the two")
 

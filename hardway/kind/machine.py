@@ -59,7 +59,7 @@ def problems(translation: Translation, found: Topology) -> Iterator[str]:
 def lost_ports(translation: Translation, state: State) -> Iterator[str]:
     """After the start, yield a message for each port that another program has taken in the meantime."""
     yield from (f"extraPortMappings: {text}" for text, _ in urls.conflicts(state))
-    if (port := translation.topology.get("localRegistry")) and (
+    if isinstance(port := translation.topology.get("localRegistry"), int) and (
         problem := urls.registry_problem(state, f"localhost:{port}")
     ):
         yield f"the cluster's own registry: {problem}"

@@ -33,6 +33,8 @@ containerdConfigPatches:
 - |
   [plugins."io.containerd.grpc.v1.cri".registry.mirrors."localhost:{port}"]
     endpoint = ["http://kind-registry:5000"]
+  [plugins."io.containerd.grpc.v1.cri".registry.mirrors."kind-registry:5000"]
+    endpoint = ["http://kind-registry:5000"]
 """
 
 
@@ -56,11 +58,9 @@ class Project:
             ["bash", "-ec", script], cwd=self.folder, env=environment, text=True, timeout=300
         )
 
-    def pull(self, pod: str, port: int) -> None:
+    def pull(self, pod: str, registry: str) -> None:
         """Wait until a new pod has pulled the image. It has no program, so it never runs."""
-        self.run(
-            f"kubectl run {pod} --image=localhost:{port}/app:1 --image-pull-policy=Always --restart=Never"
-        )
+        self.run(f"kubectl run {pod} --image={registry}/app:1 --image-pull-policy=Always --restart=Never")
         events = f"kubectl get events --field-selector=involvedObject.name={pod} -o jsonpath={{..message}}"
         said = poll(lambda: "pull" in (text := self.run(events)) and text, pause=0.5)
         assert "Successfully pulled" in said and "Failed to pull" not in said, said
@@ -101,14 +101,15 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
 
 
 def test_a_node_pulls_from_the_registry_of_a_mirror(project: Project) -> None:
-    project.pull("mirrored", project.mirrored)
+    project.pull("mirrored", f"localhost:{project.mirrored}")
+    project.pull("by-container-name", "kind-registry:5000")
 
 
 def test_a_registry_is_open_to_nodes_only_while_the_config_map_names_it(project: Project) -> None:
     port, name = project.advertised, "configmap -n kube-public local-registry-hosting"
     assert not project.is_open_on_node(port)
     project.run(f"kubectl create {name} --from-literal='localRegistryHosting.v1=host: \"localhost:{port}\"'")
-    project.pull("advertised", port)
+    project.pull("advertised", f"localhost:{port}")
 
     # The recipe's entry, for a script that has replaced `docker exec`. That container does not exist.
     folder, entry = (
@@ -116,7 +117,7 @@ def test_a_registry_is_open_to_nodes_only_while_the_config_map_names_it(project:
         shlex.quote('[host."http://kind-registry:5000"]'),
     )
     project.run(f"{ON_NODE} mkdir -p {folder}; echo {entry} | {ON_NODE} tee {folder}/hosts.toml")
-    project.pull("with-entry", port)
+    project.pull("with-entry", f"localhost:{port}")
 
     project.run(f"kubectl delete {name}")
     poll(lambda: not project.is_open_on_node(port), pause=0.5)
@@ -137,4 +138,4 @@ def test_a_service_and_an_ingress_respond_at_their_addresses(project: Project) -
 def test_a_node_still_pulls_after_it_has_restarted(project: Project) -> None:
     start.stop_hosts(State(f"kind-{NAME}", statedir.state(f"kind-{NAME}")), [NODE])
     project.run(f"hardway --name kind-{NAME} up")
-    project.pull("restarted", project.mirrored)
+    project.pull("restarted", f"localhost:{project.mirrored}")

@@ -149,6 +149,8 @@ def test_mirrors() -> None:
       - |
         [plugins."io.containerd.grpc.v1.cri".registry]
           config_path = "/etc/containerd/certs.d"
+        [plugins."io.containerd.grpc.v1.cri".registry.mirrors."kind-registry:5000"]
+          endpoint = ["http://kind-registry:5000"]
         [plugins."io.containerd.grpc.v1.cri".registry.mirrors."localhost:5001"]
           endpoint = ["http://kind-registry:5000"]
         [plugins."io.containerd.grpc.v1.cri".registry.mirrors."docker.io"]
@@ -156,7 +158,8 @@ def test_mirrors() -> None:
     """)
     assert found.local_registry == 5001
     assert {name: each.mirrors for name, each in found.registries.items()} == {
-        "docker.io": ("https://mirror.example.org",)
+        "docker.io": ("https://mirror.example.org",),
+        "kind-registry:5000": ("http://localhost:5001",),
     }
 
 
