@@ -86,7 +86,7 @@ def test_pki_is_made_and_shown(tmp_path: Path, capsys: pytest.CaptureFixture[str
         (("kill", "controller-0", "etcdlite"), "host controller-0 is not up"),
         (("logs", "worker-0", "nothing"), "units on worker-0: supervisor, containerd, kubelet, kubeproxy"),
         (("kill", "worker-0", "kubelet", "--signal", "X"), "unknown signal 'X'"),
-        (("smoke",), "there is no cluster yet; run `hardway up` to create it"),
+        (("smoke",), "there is no cluster yet; run `hardway --state "),
         (("why", "pod/a"), "there is no cluster yet"),
         (("trace", "pod/a", "svc/b"), "there is no cluster yet"),
         (("open", "svc/a"), "there is no cluster yet"),
