@@ -13,7 +13,12 @@ from apimachinery.objects import Object
 
 type Owned = Mapping[str, Any]  # a part of a `fieldsV1` set
 # What the API server adds inside those values of our manifests that have only one owner.
-DEFAULTS = (("matchPolicy", "Equivalent"), ("scope", "*"), ("namespaceSelector", {}), ("objectSelector", {}))
+DEFAULTS: Sequence[tuple[str, object]] = (
+    ("matchPolicy", "Equivalent"),
+    ("scope", "*"),
+    ("namespaceSelector", {}),
+    ("objectSelector", {}),
+)
 
 
 def differs(found: Object, manifest: Object, manager: str) -> bool:

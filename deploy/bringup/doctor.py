@@ -49,7 +49,8 @@ INOTIFY_FILE = Path("/proc/sys/fs/inotify/max_user_instances")
 ROUTES = ("ip", "-4", "-json", "route", "show", "table", "all")  # a VPN often has its own routing table
 WIDEST_NETWORK = 8  # bits; wider routes are default routes, which a VPN may write as two halves
 # Memory in MiB: for the daemons' shared code, the add-ons and a few pods, and for each controller and node.
-# These are about twice the idle use, and add up to 2 GiB for the default cluster.
+# These are about twice the idle use, and add up to MEMORY_LEAST for the default cluster.
+MEMORY_LEAST = 2048
 MEMORY_SHARED, MEMORY_PER_CONTROLLER, MEMORY_PER_NODE = 608, 300, 180
 OLDEST_CONTAINERD = (1, 6)
 PROFILED = ("x86_64", "aarch64")  # CPU types for which the embedded runtime has a seccomp profile
@@ -258,7 +259,7 @@ def _memory(topology: Topology) -> Finding:
     )
     available = int(fields.get("MemAvailable", "0 kB").split()[0]) >> 10
     controllers, nodes = len(topology.by_role("controller")), len(topology.nodes)
-    needed = MEMORY_SHARED + MEMORY_PER_CONTROLLER * controllers + MEMORY_PER_NODE * nodes
+    needed = max(MEMORY_LEAST, MEMORY_SHARED + MEMORY_PER_CONTROLLER * controllers + MEMORY_PER_NODE * nodes)
     detail, advice = (
         f"{available} MiB available, {needed} MiB wanted",
         "stop other programs, or use fewer hosts",

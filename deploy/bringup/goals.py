@@ -198,7 +198,7 @@ class Goals:
             images = loadedimages.imported(CatchUp(control, state.images, lambda: basic.done), basic.logs)
             yield images
             if self.imports_first:
-                yield loadedimages.kubelet_started(control, images)
+                yield loadedimages.kubelet_running(control, images)
         if host.pod_cidr is None and topology.network.has_pod_network:
             name = f"{host.name}: pods' network configured"
             # All nodes get their CIDRs at about the same time. Until then, poll only the first node.

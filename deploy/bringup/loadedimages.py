@@ -38,9 +38,9 @@ def imported(catch_up: CatchUp, logs: tuple[Path, ...] = ()) -> Goal:
     return Goal(name, catch_up, logs, acts=True, early=True, progress=catch_up.progress)
 
 
-def kubelet_started(control: Control, images: Goal) -> Goal:
+def kubelet_running(control: Control, images: Goal) -> Goal:
     """Return the goal that starts a simulated host's kubelet after the goal `images`."""
-    name, start = f"{control.host}: kubelet started", partial(_start_kubelet, control)
+    name, start = f"{control.host}: kubelet running", partial(_start_kubelet, control)
     return Goal(name, start, acts=True, early=True, after=images.name, prefers=(apiclients.STARTED,))
 
 

@@ -58,7 +58,9 @@ def test_workers_with_any_name_count_when_one_is_added() -> None:
         sizes.with_host(document(1, 200), "worker")
 
 
-@pytest.mark.parametrize(("controllers", "workers", "mib"), [(3, 3, 2048), (9, 3, 3848), (1, 150, 27908)])
+@pytest.mark.parametrize(
+    ("controllers", "workers", "mib"), [(1, 1, 2048), (3, 3, 2048), (9, 3, 3848), (1, 150, 27908)]
+)
 def test_the_memory_grows_with_the_hosts(controllers: int, workers: int, mib: int) -> None:
     assert f" {mib} MiB wanted" in str(doctor._memory(topology.parse(document(controllers, workers))))
 

@@ -60,7 +60,7 @@ def _start_kubelets(plan: Plan, nodes: list[Host], report: Reporter) -> None:
     goals = []
     for control in map(plan.control, nodes):
         images = loadedimages.imported(CatchUp(control, plan.state.images))
-        goals += [images, loadedimages.kubelet_started(control, images)]
+        goals += [images, loadedimages.kubelet_running(control, images)]
     if missed := loadedimages.reach(goals, report, DEFAULT_TIMEOUT):
         sys.exit(f"{missed[0].goal.name}: {missed[0].problem}")
 

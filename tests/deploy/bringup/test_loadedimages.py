@@ -54,7 +54,7 @@ def test_a_kubelet_waits_only_for_images_that_containerd_must_import(
 def test_static_pods_wait_for_the_images_but_the_import_needs_no_api(state: TemporaryState) -> None:
     plan = Up(replace(SMALL, runtime="containerd", control_plane="pods"), state)
     early = {goal.name: goal for goal in Goals(plan, Mock(), imports_first=True).all() if goal.early}
-    assert early[early["controller-0: kubelet started"].after].name == "controller-0: loaded images imported"
+    assert early[early["controller-0: kubelet running"].after].name == "controller-0: loaded images imported"
 
 
 @pytest.fixture
@@ -72,7 +72,7 @@ def running(
 
 def test_up_starts_a_kubelet_only_after_the_import(running: Running, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(CatchUp, "__call__", lambda _: "its disk is full")
-    assert "worker-0: kubelet started" in running.up(timeout=1)
+    assert "worker-0: kubelet running" in running.up(timeout=1)
     assert running.hosts.not_running("worker-0") == ["kubelet"]
     monkeypatch.setattr(CatchUp, "__call__", lambda _: None)
     assert running.up() == []
