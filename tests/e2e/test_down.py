@@ -173,9 +173,13 @@ def check_down_and_up(cluster: Cluster) -> None:
 
 
 @pytest.mark.needs("containerd")
-def test_pods_get_their_time_and_their_interrupted_work_runs_again(cluster: Cluster) -> None:
-    cluster.hardway("up")
-    check_down_and_up(cluster)
+def test_pods_get_their_time_and_their_interrupted_work_runs_again(tmp_path: Path) -> None:
+    cluster = Cluster(small_topology(tmp_path, NAME), tmp_path / "state")
+    try:
+        cluster.hardway("up")
+        check_down_and_up(cluster)
+    finally:
+        cluster.hardway("clean", "--grace-period=0")
 
 
 @pytest.mark.parametrize(
