@@ -5,12 +5,13 @@ from __future__ import annotations
 from pathlib import Path
 
 from apimachinery import strictpath
+from deploy import advice
 from deploy.plan import folder
 from deploy.plan.state import State
 from deploy.topology import Host
 from ociimage import ownimages
 
-DEFAULT_NAME = "bare"
+DEFAULT_NAME = advice.BARE_NAME
 ROLE = "bare"
 JUMPBOX = Host("jumpbox", ROLE, "10.240.0.5")
 SERVER = Host("server", ROLE, "10.240.0.10")

@@ -25,6 +25,7 @@ from apimachinery.userfiles.shapes import (
     Whole,
 )
 from componentbase import version
+from deploy import advice
 from deploy.bringup import passedon
 from deploy.plan import sizes
 from deploy.topology import fields, reading
@@ -36,7 +37,7 @@ type Fields = Mapping[str, Any]
 API_VERSION = "kind.x-k8s.io/v1alpha4"
 DEFAULT = Node.of({"kind": "Cluster", "apiVersion": API_VERSION})
 DEFAULT_NAME = "kind"
-PREFIX = "kind-"  # of the cluster's name in Hardway, and of its context
+PREFIX = advice.KIND_PREFIX  # of the cluster's name in Hardway, and of its context
 CONTROL_PLANE = "control-plane"
 MAX_NAME = 63 - len(f"-{CONTROL_PLANE}")
 NODE_IMAGE = re.compile(r"(?:.*/)?kindest/node(?::(?P<tag>[^@]+))?(?:@.+)?")
