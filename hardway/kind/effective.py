@@ -151,8 +151,9 @@ class Template:
             if change.body is None:
                 document = patches.operated(document, change.patch)
                 continue
-            flags = dict.fromkeys(FLAG_FIELDS, partial(_merged_flags, change, draft))
-            special = {"certSANs": _joined, **(flags if self.has_flag_lists else {})}
+            special: dict[str, patches.Merger] = {"certSANs": _joined}
+            if self.has_flag_lists:
+                special |= dict.fromkeys(FLAG_FIELDS, partial(_merged_flags, change, draft))
             document = patches.merged(document, change.body, special)
         header = ("apiVersion", "kind", "metadata")
         body = {key: member for key, member in document.value.items() if key not in header}

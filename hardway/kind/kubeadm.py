@@ -227,7 +227,8 @@ class Translator:
 
     def _component(self, unit: str, flags: Flags, volumes: Sequence[Fields]) -> None:
         if unit != "etcdlite":
-            self._note_gates(unit, flags.pop("feature-gates", None))
+            text, origin = flags.pop("feature-gates", ("", self.file))
+            self._check_gates(unit, gates.parse((text or "").split(",")), origin)
         if unit == "controllers":
             flags.pop("enable-hostpath-provisioner", None)  # no class of a kind cluster uses it
         if unit == "apiserver":
@@ -255,10 +256,6 @@ class Translator:
                 raise place.flaw(f"{name} is not supported, because Hardway does not serve this version")
         if value:
             flags["runtime-config"] = value, place
-
-    def _note_gates(self, unit: str, flag: tuple[str | None, Place] | None) -> None:
-        value, place = flag or ("", self.file)
-        self._check_gates(unit, gates.parse((value or "").split(",")), place)
 
     def _check_gates(self, unit: str, given: Mapping[str, Any], place: Place) -> None:
         for name, value in given.items():

@@ -9,6 +9,8 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from apimachinery.userfiles.shapes import Choice, Field, Record, Switch, Text
+from componentbase import wellknown
+from componentbase.tlsutil import SYSTEM_CAS
 from controllers.localpath.plan import SHARED_DIRECTORY
 from deploy import topology
 from deploy.inventory.places import PROVISIONED
@@ -27,6 +29,8 @@ MOUNT = Record(
 )
 VOLUMES = "/var/local-path-provisioner"
 ACCOUNT_KEY, ACCOUNT_PUBLIC_KEY = f"{PKI}/sa.key", f"{PKI}/sa.pub"
+# A pod may have a volume at one of these paths, but the node must keep its own folder.
+NODE_FOLDERS = (SYSTEM_CAS, wellknown.KUBELET_ROOT, f"{ETC}/manifests", "/var/lib/etcd", "/usr/bin")
 # kubeadm's files, and ours with the same purpose.
 EQUIVALENTS = {
     ACCOUNT_KEY: f"{PKI}/service-account-key.pem",
@@ -153,7 +157,8 @@ def repeated_at(mounts: Sequence[Mount], folder: str, other: str) -> Iterator[Mo
     for mount in mounts:
         if PurePosixPath(mount.at).is_relative_to(folder):
             at = str(other / PurePosixPath(mount.at).relative_to(folder))
-            is_taken = covering([each for each in mounts if each.node == mount.node], at)
+            is_mounted = covering([each for each in mounts if each.node == mount.node], at)
+            is_taken = is_mounted or any(PurePosixPath(own).is_relative_to(at) for own in NODE_FOLDERS)
             if not (is_taken or reading.is_reserved(at) or _refusal(at) or _collides(at)):
                 yield replace(mount, at=at)
 

@@ -54,6 +54,7 @@ def test_a_mounted_key_signs_the_tokens_on_every_control_plane_node() -> None:
 def test_a_volume_is_also_at_its_path_in_the_pod() -> None:
     patch = "{kind: ClusterConfiguration, apiServer: {extraVolumes: [{hostPath: /a, mountPath: /etc/b}]}}"
     assert shares(mounted("/a/c.yaml") + patches(patch)) == {"/a/c.yaml": "/m0", "/etc/b/c.yaml": "/m0"}
+    assert shares(mounted("/a") + patches(patch.replace("/etc/b", "/etc/ssl/certs"))) == {"/a": "/m0"}
 
 
 def test_another_config_path_reaches_containerd() -> None:
