@@ -30,6 +30,7 @@ from apimachinery import objects as o
 from apimachinery.api import Pod
 from apimachinery.podresources import containers_of, is_sidecar
 from componentbase.clock import RealClock
+from kubelet.base.directories import read_text
 from kubelet.cri.interface import FirstProcess, Runtime, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.linux import signals
@@ -43,6 +44,7 @@ from kubelet.sync.stopping import MINIMUM_GRACE, Stopper
 
 KILLED = 128 + signal.SIGKILL  # the exit code
 WAIT = "hardway.dev/wait-at-cluster-stop"  # an annotation of a pod
+CONTAINERD_TASKS = Path("/run/containerd/io.containerd.runtime.v2.task/k8s.io")
 
 
 class InspectableRuntime(Runtime, Protocol):
@@ -99,21 +101,29 @@ class _PodStop(Stopper):
         return MINIMUM_GRACE
 
     async def send_signals(self, container: ContainerView, seconds: float) -> None:
-        first = await self._first_process(container)
-        if first and not self._must_exit and o.annotations_of(self._pod).get(WAIT) == "false":
+        if await asyncio.to_thread(_drops_every_signal, container.id):
+            has_effect = False
+        elif (first := await self._first_process(container)) is None:
+            has_effect = True
+        elif not self._must_exit and o.annotations_of(self._pod).get(WAIT) == "false":
             with contextlib.suppress(OSError):  # CRI has no call that sends a signal without waiting
                 os.kill(first.pid, first.stop_signal or signal.SIGTERM)
             return
-        if first is None or await asyncio.to_thread(signals.has_effect, *first):
-            wait = seconds
         else:
-            wait = min(seconds, self._seconds_after_hook.get(container.id, 0))
+            has_effect = await asyncio.to_thread(signals.has_effect, *first)
+        wait = seconds if has_effect else min(seconds, self._seconds_after_hook.get(container.id, 0))
         if not wait and not self._must_exit:
             return
         await self._runtime.stop_container(container.id, wait)
         self.signalled.append(container)
         if wait == seconds and (await self._runtime.container_status(container.id)).exit_code == KILLED:
             self.problems.append("did not stop in its grace period, and was killed")
+
+
+def _drops_every_signal(container_id: str) -> bool:
+    """Recognize a program such as `sleep` from containerd's files, which saves two slow calls. Blocking."""
+    pid = read_text(CONTAINERD_TASKS / container_id / "init.pid")
+    return pid.isdecimal() and not signals.has_effect(int(pid), None)
 
 
 class Node:

@@ -53,7 +53,9 @@ class LocalNode:
     @contextlib.contextmanager
     def start_program(self) -> Iterator[socket.socket]:
         arguments = program_arguments(self.topology, self.state, self.host)
-        self.control.stop("kubelet", KUBELET_SIGNAL)
+        kubelet = self.control.units().get("kubelet")
+        if kubelet is None or not kubelet.is_stopped:
+            self.control.stop("kubelet", KUBELET_SIGNAL)
         try:
             connection = contextlib.closing(self.control.fork(grace.PROGRAM, arguments))
         except Refused:  # the supervisor has not imported it

@@ -1,5 +1,6 @@
 """`kubelet.stoppods` stops a node's pods, and the next kubelet takes none of their exits for a result."""
 
+import asyncio
 import json
 import signal
 from collections.abc import Callable
@@ -287,6 +288,21 @@ def test_the_time_that_a_container_gets(
         assert runtime(world).stops == [("c", each) for each in timeouts]
         assert hook.called is (own == EXEC)
 
+    play(scenario)
+
+
+@pytest.mark.parametrize(("pid", "stops"), [(DEAF, []), (LISTENING, [("c", 30)])])
+def test_containerds_file_can_show_that_no_signal_has_an_effect(
+    play: Play, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, pid: int, stops: list[object]
+) -> None:
+    async def scenario(world: World) -> None:
+        await world.pod("p")
+        await world.until_ready("p")
+        await world.kill()
+        await asyncio.to_thread(atomicfile.write, tmp_path / world.running("c") / "init.pid", b"%d" % pid)
+        assert await stop_pods(world) == [""] and runtime(world).stops == stops
+
+    monkeypatch.setattr(stoppods, "CONTAINERD_TASKS", tmp_path)
     play(scenario)
 
 

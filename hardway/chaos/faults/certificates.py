@@ -8,8 +8,6 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from cryptography.hazmat.primitives.asymmetric import ec
-
 from deploy.access.control import HostDown
 from deploy.hosts.files import write_files
 from hardway.chaos.cluster import Cluster
@@ -17,8 +15,6 @@ from hardway.chaos.faults import daemons
 from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.targets import Target
 from pki import layout
-from pki.ca import Authority, certificate_pem, load_certificate, load_key
-from pki.certs import chain_flaw, time_flaw
 from pki.clock import utc_now
 from pki.errors import PKIError
 
@@ -50,6 +46,11 @@ def forge(pki: Path, leaf: layout.Leaf, flaw: str, now: datetime.datetime) -> by
 
     The certificate keeps its key, so the key file stays valid.
     """
+    # cryptography is slow to import, and every `down` imports the faults in case it has to undo one.
+    from cryptography.hazmat.primitives.asymmetric import ec
+
+    from pki.ca import Authority, certificate_pem, load_certificate, load_key
+
     key = load_key(pki / f"{leaf.stem}-key.pem")
     if flaw == "expired":
         authority = Authority(
@@ -63,6 +64,9 @@ def forge(pki: Path, leaf: layout.Leaf, flaw: str, now: datetime.datetime) -> by
 
 def _is_forged(file: Path, pki: Path, stem: str) -> bool:
     """Return True if a file has a certificate that `forge` could have made, or was not written completely."""
+    from pki.ca import load_certificate
+    from pki.certs import chain_flaw, time_flaw
+
     try:
         found, real = load_certificate(file), load_certificate(pki / f"{stem}.pem")
     except PKIError, OSError:
