@@ -27,7 +27,15 @@ def guarded(path: Path, *, unless: str = "", as_marker: bool = False) -> Iterato
 
     Nothing is deleted if the folder contains the name `unless`. With `as_marker`, the empty folder stays.
     """
-    words = ["/bin/sh", "-c", _GUARD, "hardway-guard", path.absolute(), unless, "yes" if as_marker else ""]
+    words = [
+        "/bin/sh",
+        "-c",
+        _GUARD,
+        "hardway-guard",
+        str(path.absolute()),
+        unless,
+        "yes" if as_marker else "",
+    ]
     with contextlib.ExitStack() as stack:
         with interrupts.deferred():
             guard = subprocess.Popen(

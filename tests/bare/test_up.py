@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import asyncio
-import contextlib
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -89,7 +88,6 @@ def built(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> State:
     state.make()
     state.host("server").mkdir(parents=True)
     monkeypatch.setattr(cluster, "recorded", lambda _: cluster.Cluster(is_built=True))
-    monkeypatch.setattr(State, "lock", lambda _: contextlib.nullcontext())
     for name in ("up._preflight", "up._boot", "downloads.offer"):
         monkeypatch.setattr(f"deploy.bare.{name}", Mock(return_value={}))
     for name in ("build", "_run"):
@@ -99,7 +97,7 @@ def built(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> State:
 
 def typed(state: State, *words: str) -> int:
     bare.options(parser := argparse.ArgumentParser())
-    return bare.ACTIONS[words[0]].run(state, parser.parse_args(words))
+    return bare.ACTIONS[words[0]].change(state, parser.parse_args(words))
 
 
 @pytest.mark.parametrize("were_up", [False, True])

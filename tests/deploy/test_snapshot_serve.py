@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from componentbase import interrupts
 from deploy.access.api import Api, APIError
 from deploy.etcdtools.serve import serve
 from tests.etcdlite.snapshot.files import write_snapshot
@@ -55,7 +56,7 @@ def test_a_snapshot_without_a_cluster_is_served_with_a_warning(
 ) -> None:
     monkeypatch.setenv("ETCD_DATA_DIR", "/of/the/users/etcd")
     before = children()
-    with contextlib.redirect_stdout(user := User()):
+    with interrupts.like_ctrl_c(), contextlib.redirect_stdout(user := User()):
         serve(snapshot, None, skip_hash_check=False)
     warning, serving, _ = user.getvalue().splitlines()
     assert "no cluster data under /registry" in warning and serving.startswith(
