@@ -11,6 +11,7 @@ import logging
 from collections.abc import Sequence
 from pathlib import Path
 
+from apimachinery.userfiles.urls import is_host
 from clusterdns import cache, config, daemon, forward
 from clusterdns.records import DEFAULT_TTL
 from componentbase import flags, log, tasks, version, wellknown
@@ -22,7 +23,7 @@ def declare_flags() -> flags.Flags:
     declared = flags.Flags(
         "clusterdns", "Resolves the names of services and pods.", version=version.GIT_VERSION
     )
-    declared.string("domain", wellknown.CLUSTER_DOMAIN, "The cluster's domain.")
+    declared.string("domain", wellknown.CLUSTER_DOMAIN, "The cluster's domain.", check=_check_domain)
     declared.string("listen", "0.0.0.0:53", "Address for DNS over UDP and TCP.", check=daemon.split_address)
     declared.string("kubeconfig", "", "kubeconfig of the apiserver (default: the pod's service account).")
     declared.strings(
@@ -49,6 +50,11 @@ def declare_flags() -> flags.Flags:
     declared.duration("lameduck", 5.0, "Time to serve queries after SIGTERM, while /ready fails.")
     declared.integer("v", 0, "Log verbosity.", short="v")
     return declared
+
+
+def _check_domain(text: str) -> None:
+    if text.strip(".") and not is_host(text.strip(".")):
+        raise ValueError("must be a DNS name, such as cluster.local")
 
 
 def _check_listener(text: str) -> None:

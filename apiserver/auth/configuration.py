@@ -158,7 +158,11 @@ def _condition_flaws(conditions: list[Object], variable: str, path: str) -> Iter
 def _issuer_flaws(issuer: Mapping[str, Any], path: str, seen: set[str]) -> Iterator[str]:
     url, discovery = issuer.get("url") or "", issuer.get("discoveryURL") or ""
     for name, text in (("url", url), ("discoveryURL", discovery)):
-        parts = urlsplit(text)
+        try:
+            parts = urlsplit(text)
+        except ValueError as error:
+            yield f"{path}.{name} is not a URL: {error}"
+            continue
         if "@" in parts.netloc or parts.fragment:
             yield f"{path}.{name} must have no user, password or fragment"
         elif (text or name == "url") and (parts.scheme != "https" or not parts.netloc or parts.query):

@@ -59,6 +59,8 @@ def test_a_mistake_in_a_kubeconfig(
         ("controllers --kubeconfig=config --leader-elect-resource-name=a/b", "--leader-elect-resource-name"),
         ("controllers --kubeconfig=config --root-ca-file=binary", "--root-ca-file: binary"),
         ("clusterdns --forward=dns.example", '"--forward" flag'),
+        ("clusterdns --domain=cluster..local", '"--domain" flag'),
+        ("apiserver --oidc-issuer-url=https://[::1 --oidc-client-id=a", "is not a URL"),
         ("clusterdns --ready-listen=8181", '"--ready-listen" flag'),
         (f"{KUBELET} --container-runtime-endpoint=tcp://127.0.0.1:1", "container-runtime-endpoint"),
         (f"{KUBELET} --hostname-override=b\u00fcro", "--hostname-override"),
