@@ -457,7 +457,7 @@ def _shared(binds: Collection[Path]) -> list[Path]:
 
 def _restore_links(links: Mapping[Path, Path], binds: Collection[Path], covered: Collection[Path]) -> None:
     """Create the links that the host's own mounts have covered, such as those of a Python in /tmp."""
-    mounts = ("/tmp", "/run", "/var/lib", *covered)
+    mounts = ("/tmp", "/run", "/var/lib", *map(str, covered))
     for link, target in links.items():
         if layers.is_below(link, mounts) and not layers.is_below(link, _shared(binds)):
             with contextlib.suppress(OSError):

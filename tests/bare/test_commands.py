@@ -38,6 +38,7 @@ def hosts(machine: PrivateMachine) -> Iterator[ScriptedHosts]:
         for program in ("tar", "kubeadm", "kubectl"):
             machine.install(program)
         machine.write(STATE.run / "egress", "none")
+        machine.write("/proc/self/mountinfo", "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n")
         STATE.router_netns.symlink_to(f"/proc/{made.supervisor.pid}/ns/net")
         with socket.create_server((layout.REGISTRY.address, 443)):
             yield made

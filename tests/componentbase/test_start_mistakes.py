@@ -11,6 +11,11 @@ from pki import kubeconfig
 
 pytestmark = pytest.mark.slow
 
+ISSUERS = """
+apiVersion: apiserver.config.k8s.io/v1
+kind: AuthenticationConfiguration
+jwt: [{issuer: {url: "https://[::1", audiences: [a]}, claimMappings: {username: {claim: a, prefix: ""}}}]
+"""
 KUBELET = "kubelet --fail-swap-on=false --node-ip=127.0.0.1 --root-dir=root --cert-dir=root"
 
 
@@ -18,6 +23,7 @@ def last_words(folder: Path, command: str, cluster: dict[str, Any], user: dict[s
     document = kubeconfig.single("a", {"server": "https://127.0.0.1:1", **cluster}, "a", user)
     (folder / "config").write_bytes(kubeconfig.dump(document))
     (folder / "binary").write_bytes(b"\xff\xfe")
+    (folder / "issuers").write_text(ISSUERS)
     argv = [sys.executable, "-m", *command.split()]
     done = subprocess.run(argv, cwd=folder, capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode in (1, 2) and "Traceback" not in done.stderr, done.stderr
@@ -60,7 +66,7 @@ def test_a_mistake_in_a_kubeconfig(
         ("controllers --kubeconfig=config --root-ca-file=binary", "--root-ca-file: binary"),
         ("clusterdns --forward=dns.example", '"--forward" flag'),
         ("clusterdns --domain=cluster..local", '"--domain" flag'),
-        ("apiserver --oidc-issuer-url=https://[::1 --oidc-client-id=a", "is not a URL"),
+        ("apiserver --authentication-config=issuers", "issuer.url is not a URL"),
         ("clusterdns --ready-listen=8181", '"--ready-listen" flag'),
         (f"{KUBELET} --container-runtime-endpoint=tcp://127.0.0.1:1", "container-runtime-endpoint"),
         (f"{KUBELET} --hostname-override=b\u00fcro", "--hostname-override"),
