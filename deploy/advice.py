@@ -28,7 +28,7 @@ class Cluster:
 
     options: tuple[str, ...] = ()  # the values of --name, --topology and --state, with their flags
     kubeconfig: Path | None = None
-    made_by: str = "up"  # or "bare", or "kind"
+    made_by: str = "up"  # or "bare", "kind" or "simulation"
 
     def encoded(self) -> str:
         """Return the value for the flag `--advice-for` of a daemon that prints commands."""
@@ -52,6 +52,11 @@ def select(cluster: Cluster) -> None:
 
 def selected() -> Cluster:
     return _selected
+
+
+def or_in_topology(setting: str) -> str:
+    """Return a clause that offers a topology setting as an alternative. A kind cluster gets none."""
+    return "" if _selected.made_by == "kind" else f", or set `{setting}` in the topology"
 
 
 def hardway(command: str = "", *operands: object, on: Cluster | None = None) -> str:

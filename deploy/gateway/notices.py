@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection
 
 from apimachinery.objects import Object
-from deploy.advice import hardway
+from deploy.advice import hardway, or_in_topology
 from deploy.gateway.plan import OWN_REGISTRY, OWN_REPOSITORIES
 from deploy.images import substitutes
 from deploy.images.standard import PAUSE_IMAGE
@@ -48,10 +48,8 @@ def offline_message(repository: str, tag: str, version: str) -> str:
     program, hint = repository.rpartition("/")[2], ""
     image = f"{program}:{tag}" if version else substitutes.full_name(repository, tag)
     if version:
-        hint = (
-            f" The substitute is {program} {version}, so use the tag {version}, or allow it for all versions "
-            f"with `{FIELD}: true` in the topology."
-        )
+        for_all_tags = or_in_topology(f"{FIELD}: true")
+        hint = f" The substitute is {program} {version}, so use the tag {version}{for_all_tags}."
     elif repository in substitutes.RECIPES:
         hint = f" Check the tag: {tag} is not a usual one."
     return (

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import Any
 
+from deploy.advice import hardway, or_in_topology
 from deploy.images import oci, stored, substitutes
 from deploy.images.errors import ImageError, LoadError
 from deploy.images.oci import Entry
@@ -131,7 +132,7 @@ def base_archive(plan: Plan, directory: Path, scratch: Path, say: Callable[[str]
     if not substitutes.has(repository, tag):
         raise LoadError(
             f"--base: {name} is not loaded, and is not nginx, busybox or hardway.internal/toolbox: "
-            "`hardway load` it first"
+            f"load it first with `{hardway('load')}`"
         )
     try:
         built = substitutes.build(repository, scratch)
@@ -142,8 +143,8 @@ def base_archive(plan: Plan, directory: Path, scratch: Path, say: Callable[[str]
         real = f"Hardway's build of {repository.rpartition('/')[2]} {version}"
         if not plan.any_tag and not substitutes.fits(repository, tag, version):
             raise LoadError(
-                f"--base: {name} is not loaded, and its substitute is {real}: `hardway load` the real image "
-                f"first, use the tag {version}, or set `{FIELD}: true` in the topology"
+                f"--base: {name} is not loaded, and its substitute is {real}: load the real image with "
+                f"`{hardway('load')}`, or use the tag {version}{or_in_topology(f'{FIELD}: true')}"
             )
         say(f"the base image {name} is a substitute: {real}")
     return built

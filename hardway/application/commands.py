@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apimachinery.userfiles.outputs import Output
+from deploy import advice
 from hardway.application import options
 from hardway.application.inputs import config, manifests
 from hardway.application.inputs.subject import Subject
@@ -64,6 +65,7 @@ def run_simulated(arguments: argparse.Namespace) -> Outcome:
         if problem := faults.why_not_simulated(scenario, workers.count):
             raise ValueError(f"chaos: {scenario.name}: {problem}")
     report = commands.report_file(arguments.report)
+    advice.select(advice.Cluster(made_by="simulation"))
     run_scenario = functools.partial(simulated.run_scenario, workers)
     runs = _run_each(run_scenario, subject, scenarios, arguments)
     return _report(runs, subject, commands.CLUSTER, report, arguments)

@@ -33,10 +33,9 @@ def lost(members: Sequence[Member], hosts: Iterable[HostUnits]) -> Finding | Non
         cause = (
             f"it needs {needed} of {len(members)} members, and there is no response from {', '.join(silent)}"
         )
-        steps = [
-            *dict.fromkeys(_fix(host, by_name.get(host)) for host in silent),
-            f"If their data is lost, see `{hardway('restore --help')}`.",
-        ]
+        steps = list(dict.fromkeys(_fix(host, by_name.get(host)) for host in silent))
+        if selected().made_by != "bare":
+            steps.append(f"If their data is lost, see `{hardway('restore --help')}`.")
     detail = f"etcd has no quorum: {cause}. So the API can neither read nor write; running pods go on"
     return Finding(Topic.ETCD, "", detail, " ".join(steps))
 

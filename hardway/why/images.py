@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from deploy.advice import hardway
+from deploy.advice import hardway, or_in_topology
 from hardway.why import components as by
 from hardway.why import messages
 from hardway.why.chain import Step, listed
@@ -126,10 +126,8 @@ def _unreachable(cluster: ClusterState, wanted: reference.Reference, present: li
     if is_wrong_tag and wanted.tag:
         advice = f"The tag {wanted.tag} is unusual for {_short(wanted.name)}, so check it. {advice}"
     elif has_version and cluster.reach.substitutes:
-        advice += (
-            f" A substitute runs only under a tag of its own version, unless the topology sets "
-            f"`{substitutes.FIELD}: true`."
-        )
+        for_all_tags = or_in_topology(f"{substitutes.FIELD}: true")
+        advice += f" A substitute runs only under a tag of its own version. Use such a tag{for_all_tags}."
     if works:
         advice += f" These images work offline: {', '.join(works)}."
     return f"{advice} {_load()}"

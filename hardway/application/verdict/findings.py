@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from typing import NamedTuple
 
+from deploy.advice import selected
 from hardway.application.inputs.config import Accept, Config, Entry
 from hardway.chaos.checks.observed import Remark
 from hardway.chaos.checks.record import Run
@@ -74,4 +76,6 @@ def describe_chain(chain: Chain, *, with_advice: bool = False) -> str:
     step = next((step for step in reversed(chain) if step.obj["kind"] != "Node"), chain[-1])
     words = " ".join(step.words.partition(" preemption:")[0].split()).rstrip(".")
     text = f"{Ref.to(step.obj)}: {step.title}" + (f" ({words})." if words else ".")
-    return f"{text} {step.advice}".strip() if with_advice else text
+    # No command can reach a simulated cluster, so a pasted one would act on a real cluster.
+    is_misleading = selected().made_by == "simulation" and re.search("`(hardway|kubectl) ", step.advice)
+    return f"{text} {step.advice}".strip() if with_advice and not is_misleading else text

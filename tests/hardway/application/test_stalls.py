@@ -6,7 +6,9 @@ import copy
 from dataclasses import replace
 from typing import Any
 
+from deploy import advice
 from hardway.application.verdict import budgets, containers, data, stalls
+from hardway.application.verdict.findings import describe_chain
 from hardway.chaos.checks.observed import FailedHook, Period, PodHistory, Refusal, Remedy, Stall
 from hardway.why import components as by
 from hardway.why.chain import Ref, Step
@@ -343,3 +345,11 @@ def test_budgets_and_ready_pods(case: Case) -> None:
 
 def test_a_workload_with_a_shared_volume_is_not_told_to_add_a_budget() -> None:
     drained_twice().mounting().gives("shared-volume").check(data, budgets)
+
+
+def test_a_simulation_advises_no_command_that_would_act_on_a_real_cluster() -> None:
+    stuck = replace(IMAGE, advice=f"Run `{advice.kubectl('delete pod web-1')}`.")
+    assert "kubectl delete pod" in describe_chain([stuck], with_advice=True)
+    advice.select(advice.Cluster(made_by="simulation"))
+    assert describe_chain([stuck], with_advice=True) == describe_chain([IMAGE])
+    assert describe_chain([FULL], with_advice=True).endswith("Add a node. Or wait.")
