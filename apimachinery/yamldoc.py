@@ -37,6 +37,11 @@ def _read(content: bytes, limit: int | None) -> tuple[list[Any], tuple[str, ...]
 
 def write(document: Any) -> bytes:
     """A document as YAML, with sorted keys."""
+    return text(document, sort_keys=True).encode()
+
+
+def text(document: Any, *, sort_keys: bool = False) -> str:
+    """A document as YAML, by default with its keys in their given order."""
     from apimachinery import yamlvalues
 
-    return yamlvalues.write(document)
+    return yamlvalues.write(document, sort_keys=sort_keys)

@@ -84,12 +84,9 @@ def read(content: bytes, limit: int | None) -> tuple[list[Any], tuple[str, ...]]
     return [document.plain() for document in documents], tuple(each.in_go for each in duplicates)
 
 
-def write(document: Any) -> bytes:
-    """A document as YAML, with sorted keys.
-    Strings that other YAML 1.1 parsers would read as numbers are quoted.
-    """
-    text: str = yaml.dump(document, Dumper=_Writer, allow_unicode=True, default_flow_style=False)
-    return text.encode()
+def write(document: Any, *, sort_keys: bool) -> str:
+    """A document as YAML. Strings that any YAML 1.1 parser would read as booleans or numbers are quoted."""
+    return str(yaml.dump(document, Dumper=_Writer, allow_unicode=True, sort_keys=sort_keys))
 
 
 class _Writer(yaml.CSafeDumper):

@@ -9,7 +9,7 @@ from typing import Any
 
 import yaml
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, yamldoc
 from apimachinery.atomicfile import PRIVATE
 from pki.errors import PKIError
 
@@ -43,7 +43,7 @@ def ensure(path: Path) -> bool:
     try:
         document = yaml.safe_load(path.read_bytes())
     except FileNotFoundError:
-        text = yaml.safe_dump(build(secrets.token_bytes(KEY_BYTES)), sort_keys=False)
+        text = yamldoc.text(build(secrets.token_bytes(KEY_BYTES)))
         atomicfile.write(path, text.encode(), PRIVATE)
         return True
     except yaml.YAMLError as error:

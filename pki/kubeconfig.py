@@ -12,8 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-import yaml
-
+from apimachinery import yamldoc
 from apimachinery.userfiles.nodes import Invalid, Node, located, reading
 from apimachinery.userfiles.shapes import Anything, Field, ListOf, Record, Shape, Switch, Text, suggestion
 from apimachinery.userfiles.text import decoded
@@ -90,7 +89,7 @@ def build(
 
 def dump(document: Mapping[str, Any]) -> bytes:
     """YAML with the fields in the given order."""
-    return yaml.dump(dict(document), Dumper=yaml.CSafeDumper, sort_keys=False).encode()
+    return yamldoc.text(dict(document)).encode()
 
 
 def _optional(shape: Shape, names: str) -> list[Field]:

@@ -8,8 +8,7 @@ import zlib
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-import yaml
-
+from apimachinery import yamldoc
 from deploy import topology
 from deploy.bringup import clusters
 from deploy.hosts import named
@@ -29,7 +28,7 @@ def encoded(file: Path) -> bytes:
     if entries := document.get("shares"):
         for entry, share in zip(entries, topology.load(file).shares, strict=True):
             entry["folder"] = str(share.folder)
-    return yaml.safe_dump(document, sort_keys=False).encode()
+    return yamldoc.text(document).encode()
 
 
 def with_addresses(document: Document, addresses: Mapping[str, str]) -> Document:

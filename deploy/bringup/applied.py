@@ -12,9 +12,7 @@ import contextlib
 from dataclasses import dataclass
 from pathlib import Path
 
-import yaml
-
-from apimachinery import atomicfile
+from apimachinery import atomicfile, yamldoc
 from apimachinery.userfiles.nodes import content_of
 from apimachinery.userfiles.text import decoded
 from deploy import TOPOLOGY_HEADER, migration, topology
@@ -69,7 +67,7 @@ def remove_host(root: Path, name: str) -> None:
     if load(root) is not None:
         document = clusters.read(root / APPLIED)
         document["hosts"] = [host for host in document["hosts"] if host["name"] != name]
-        _write(root, yaml.safe_dump(document, sort_keys=False), origin.read(root / APPLIED))
+        _write(root, yamldoc.text(document), origin.read(root / APPLIED))
 
 
 def load(root: Path) -> topology.Topology | None:
@@ -123,6 +121,6 @@ def recover(root: Path) -> sizes.Document | None:
 
 def write_recovered(root: Path, document: sizes.Document) -> Path:
     """Save a recovered topology, because commands pass the file to other processes. Raises OSError."""
-    content = RECOVERED_HEAD + yaml.safe_dump(document, sort_keys=False).encode()
+    content = RECOVERED_HEAD + yamldoc.text(document).encode()
     atomicfile.write_for_owner(root / folder.RECOVERED, content, atomicfile.PUBLIC)
     return root / folder.RECOVERED

@@ -12,9 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import yaml
-
-from apimachinery import atomicfile, strictpath
+from apimachinery import atomicfile, strictpath, yamldoc
 from apimachinery.userfiles.nodes import Node
 from deploy import TOPOLOGY_HEADER, topology
 from deploy.advice import Cluster, hardway
@@ -60,7 +58,7 @@ def _plain(node: Node, *, is_text: bool = False) -> Any:
 
 def encoded(document: sizes.Document) -> bytes:
     """Serialize a topology as the content of the state directory's topology.yaml."""
-    return HEAD + yaml.safe_dump(document, sort_keys=False).encode()
+    return HEAD + yamldoc.text(document).encode()
 
 
 def write(root: Path, document: sizes.Document) -> Path:

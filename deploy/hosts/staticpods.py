@@ -16,6 +16,7 @@ from typing import Any
 
 import yaml
 
+from apimachinery import yamldoc
 from componentbase import wellknown
 from deploy.hosts import files
 from deploy.hosts.edits import Edits
@@ -162,7 +163,7 @@ def manifests(
     found = {}
     for unit in static_units(topology, host):
         document = manifest(unit, host, image, seccomp=machine.seccomp)
-        text = yaml.safe_dump(document, sort_keys=False)
+        text = yamldoc.text(document)
         found[manifest_path(unit.name)] = (text.encode(), 0o600)
     return found
 
@@ -204,7 +205,7 @@ def restart(root: Path, units: Iterable[str], reason: str, image: str = "") -> N
             document["metadata"].setdefault("annotations", {})[RESTARTED] = reason
             if image:
                 document["spec"]["containers"][0]["image"] = image
-            text = yaml.safe_dump(document, sort_keys=False)
+            text = yamldoc.text(document)
             files.write_unedited(Edits(root, runs=True), {manifest_path(name): (text.encode(), 0o600)})
             # Also annotate a manifest that the user edited.
             files.write_file(root, place, text.encode(), 0o600)

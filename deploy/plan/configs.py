@@ -10,8 +10,7 @@ from dataclasses import dataclass, replace
 from pathlib import PurePath
 from typing import Any
 
-import yaml
-
+from apimachinery import yamldoc
 from apimachinery.patch import merge
 from apimachinery.tolerations import parse_taint
 from componentbase import dualstack, wellknown
@@ -97,7 +96,7 @@ def mode(path: str) -> int:
 
 
 def _yaml(document: Mapping[str, Any]) -> str:
-    return yaml.safe_dump(dict(document), sort_keys=False)
+    return yamldoc.text(dict(document))
 
 
 def hosts_file(topology: Topology) -> str:
@@ -438,7 +437,7 @@ def tracing_config(topology: Topology) -> str:
         "kind": "TracingConfiguration",
         "endpoint": tracing_endpoint(topology),
     }
-    return yaml.safe_dump(document, sort_keys=False)
+    return yamldoc.text(document)
 
 
 def files_for(topology: Topology, host: Host, machine: Machine, *, cgroup_root: str = "/") -> dict[str, str]:

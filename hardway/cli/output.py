@@ -8,7 +8,7 @@ import re
 import sys
 from collections.abc import Iterable, Sequence
 
-import yaml
+from apimachinery import yamldoc
 
 NUMBERS = frozenset({"RESTARTS", "COUNT", "TERM", "REVISION", "OBJECTS", "HOSTS"})  # columns
 KEYS = {
@@ -32,7 +32,7 @@ def show(arguments: argparse.Namespace, text: str, data: object) -> None:
     if arguments.output == "json":
         print(json.dumps(data, indent=2))
     elif arguments.output == "yaml":
-        print(yaml.safe_dump(data, sort_keys=False), end="")
+        print(yamldoc.text(data), end="")
     else:
         print(text)
 

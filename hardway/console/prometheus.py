@@ -17,12 +17,12 @@ from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import quote
 
-import yaml
 from starlette.requests import Request
 from starlette.responses import JSONResponse, PlainTextResponse, Response
 from starlette.routing import Route
 
 from apimachinery import objects as o
+from apimachinery import yamldoc
 from apimachinery.errors import StatusError
 from componentbase import wellknown
 from deploy.access import probes
@@ -82,7 +82,7 @@ def write_configuration(file: Path, port: int) -> None:
         "scrape_configs": [{"job_name": "hardway", "http_sd_configs": sources}],
     }
     with file.open("x") as new:
-        yaml.safe_dump(document, new, sort_keys=False)
+        new.write(yamldoc.text(document))
     invoker.give_to_sudoer(file)
 
 

@@ -8,8 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-import yaml
-
+from apimachinery import yamldoc
 from deploy import topology
 from deploy.access.goals import Goal, Reporter, pursue
 from deploy.bare.downloads import launcher
@@ -38,7 +37,7 @@ kind: KubeletConfiguration
 
 # This host shares the swap and the disk of your machine. The kubelet must tolerate both.
 failSwapOn: false
-{yaml.safe_dump(dict(configs.SHARED_DISK))}
+{yamldoc.text(dict(configs.SHARED_DISK))}
 # This lab has no certificates, so the kubelet must allow anonymous access for `kubectl logs` and `exec`.
 authentication:
   anonymous: {{enabled: true}}

@@ -10,8 +10,6 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-import yaml
-
 import apiserver.app
 import controllers.app
 import etcdlite.app
@@ -84,9 +82,7 @@ class Installation:
             self._write(path, source.read_text())
         for path, text in configs.files_for(topology, planned, _WITHOUT_CGROUPS).items():
             is_yaml = path.endswith(".yaml")
-            self._write(
-                path, yaml.safe_dump(self._rerooted(yamldoc.load(text.encode()))) if is_yaml else text
-            )
+            self._write(path, yamldoc.text(self._rerooted(yamldoc.load(text.encode()))) if is_yaml else text)
 
     def path(self, on_host: str) -> Path:
         return self.host.disk.root / on_host.lstrip("/")

@@ -20,13 +20,12 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-import yaml
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, yamldoc
 from apimachinery.api import CertificateSigningRequest
 from apimachinery.errors import StatusError
 from componentbase.backoff import Backoff
@@ -268,7 +267,7 @@ def write_kubeconfig(bootstrap: Path, kubeconfig: Path, store: CertificateStore)
     if authority := cluster.get("certificate-authority"):  # a relative path starts at its kubeconfig
         cluster["certificate-authority"] = str(bootstrap.absolute().parent / authority)
     kubeconfig.parent.mkdir(parents=True, exist_ok=True)
-    atomicfile.write(kubeconfig, yaml.safe_dump(document, sort_keys=False).encode(), atomicfile.PRIVATE)
+    atomicfile.write(kubeconfig, yamldoc.text(document).encode(), atomicfile.PRIVATE)
 
 
 async def renew(

@@ -6,8 +6,6 @@ import argparse
 from pathlib import Path
 from typing import Any
 
-import yaml
-
 from apimachinery import yamldoc
 from kubelet.crictl import tables
 
@@ -78,5 +76,5 @@ def configure(args: argparse.Namespace) -> int:
         if not has_value:
             raise ValueError(f"incorrectly specified option: {assignment}")
         settings[key] = _convert(key, text)
-    path.write_text(yaml.safe_dump(settings, sort_keys=False))
+    path.write_text(yamldoc.text(settings))
     return 0

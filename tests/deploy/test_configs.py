@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 import yaml
 
+from apimachinery import yamldoc
 from apiserver.auth.authorize import Attributes
 from apiserver.request.user import User
 from apiserver.rest import auditpolicy
@@ -20,7 +21,7 @@ from deploy.plan.balancer import haproxy_config
 from deploy.plan.configs import Machine, files_for
 from deploy.plan.units import ADDONS, units_for
 from deploy.topology import TOPOLOGIES, UnitOverride, load, parse
-from pki import layout
+from pki import kubeconfig, layout
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 MACHINE = Machine(restrict_oom=True)
@@ -180,3 +181,12 @@ def test_the_cloud_keeps_what_a_node_says_about_itself(change: dict[str, Any], e
     node = replace(TOPOLOGY.nodes[0], **change)
     (entry,) = yaml.safe_load(configs.cloud_config(replace(TOPOLOGY, hosts=(node,))))["instances"]
     assert {key: entry[key] for key in entry.keys() - {"name", "address"}} == expected
+
+
+@pytest.mark.parametrize("name", ["n", "y", "1e3", "0o7"])
+def test_a_name_stays_text_for_the_readers_of_yaml(name: str) -> None:
+    """Go's library, and so every daemon, reads more plain words as booleans and numbers than PyYAML does."""
+    worker = replace(TOPOLOGY.by_role("worker")[0], name=name)
+    topology = replace(TOPOLOGY, hosts=(*TOPOLOGY.by_role("controller"), worker))
+    assert yamldoc.load(configs.cloud_config(topology).encode())["instances"][-1]["name"] == name
+    assert yamldoc.load(kubeconfig.dump({"current-context": name})) == {"current-context": name}
