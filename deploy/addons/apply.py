@@ -24,13 +24,13 @@ APPLY = "application/apply-patch+yaml"
 CLUSTER_DOMAIN = "hardway.dev/cluster-domain"  # an annotation: the domain that a Corefile was written for
 
 
-def settle(api: Api, objects: Iterable[Object]) -> None:
+def settle(api: Api, objects: Iterable[Object], *, are_new: bool = False) -> None:
     """Apply each object that differs, or only create it if its mode is EnsureExists.
 
-    Raises Unreachable or APIError.
+    `are_new` saves the reads in a new cluster, which has nothing to compare. Raises Unreachable or APIError.
     """
     for obj in objects:
-        _settle(api, obj)
+        _settle(api, obj, is_new=are_new)
 
 
 def settle_services(api: Api, objects: Iterable[Object]) -> None:
@@ -99,11 +99,12 @@ def apply_if_different(api: Api, path: str, obj: Object, manager: str, *, force:
         _apply(api, path, obj, manager, force=force)
 
 
-def _settle(api: Api, obj: Object) -> None:
+def _settle(api: Api, obj: Object, *, is_new: bool) -> None:
     metadata = obj["metadata"]
     collection = collection_path(str(obj["kind"]), metadata.get("namespace"))
     path = f"{collection}/{urllib.parse.quote(str(metadata['name']))}"
-    found, is_created_once = _stored(api, path), metadata["labels"][MODE_LABEL] == ENSURE_EXISTS
+    found = None if is_new else _stored(api, path)
+    is_created_once = metadata["labels"][MODE_LABEL] == ENSURE_EXISTS
     if found is None and is_created_once:
         with ignoring(HTTPStatus.CONFLICT):  # the add-on manager was faster
             api.request("POST", f"{collection}?{AS_MANAGER}", obj)

@@ -76,6 +76,7 @@ class Goals:
     were_up: Collection[Host] = ()
     listings: dict[str, str] = field(default_factory=dict)  # see `ImageImport`
     imports_first: bool = False
+    is_new: bool = False  # the cluster starts for the first time
     _imports: dict[tuple[str, str], ImageGoal] = field(default_factory=dict)
     _applied: set[str] = field(default_factory=set)
 
@@ -292,7 +293,9 @@ class Goals:
 
     def _addon_goal(self, addon: AddOn) -> Goal:
         nodes = self.plan.topology.nodes if addon.has_pods else ()
-        write = self._writer.probe(lambda api: apply.settle(api, self.plan.addon(addon.name)))
+        write = self._writer.probe(
+            lambda api: apply.settle(api, self.plan.addon(addon.name), are_new=self.is_new)
+        )
         action = partial(self._apply, addon, [self._image(host, self.images.dns) for host in nodes], write)
         # Otherwise all the add-on's pods would be scheduled on the node that is ready first.
         usable = tuple(self._node_works(host) for host in nodes if len(nodes) > 1)

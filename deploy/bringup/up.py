@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from pathlib import Path
 
 from deploy.access.control import HostDown, Refused
 from deploy.access.goals import Goal, Missed, Reporter, pursue
@@ -31,6 +32,7 @@ from deploy.gateway import router
 from deploy.hosts import started
 from deploy.images import nodes, origins, usage
 from deploy.inventory import keys, replacement
+from deploy.plan import losses
 from deploy.plan.units import static_units
 from deploy.system import sources
 from deploy.topology import Host, Topology
@@ -76,29 +78,34 @@ class BringUp:
         self.refuse_changes(up)
         self.refuse_incomplete_hosts(up)
         former = FormerWorkers(topology, state, self.report.step)
-        if refusals := list(former.refusals(applied.load(state.root), self.drain)):
-            advice = f"Nothing was changed. To reach the pods, put the worker back and run `{hardway('up')}`"
-            raise UpError("\n".join([*refusals, advice]))
+        self._refuse_lost_pods(former)
         former.handover.drop_unfinished_copies()
         start.preflight(down)
         state.make()
         previous = applied.load(state.root)
         former.before_the_start(previous)
         labelled = [host.name for host in (previous.hosts if previous else ()) if host.labels]
-        copies = keys.copies(state)
+        copies, is_new = keys.copies(state), previous is None and not losses.has_members(state.root)
         on_accepted()
         changed = self.plan.make_certificates(self.report).changed
         with imagegoals.building(self.plan) as images:
-            goals = Goals(self.plan, images, now(), holds, labelled, up, self.listings, start.imports_first)
+            goals = Goals(
+                self.plan, images, now(), holds, labelled, up, self.listings, start.imports_first, is_new
+            )
             self._before_the_start(up, new_admin=any(name.startswith("admin.pem") for name in changed))
             start.run(down)
             origins.remember(self.plan.state, self.plan.daemons_image.references[0], sources.at_import())
             updates.update_hosts(topology, self.plan.state, up)
             self._start_stopped_units(up, imports_first=start.imports_first)
             self._renew_certificates(up, goals)
-            for copy in sorted(keys.copies(state) - copies):
-                self.report.step(f"a key on a host was replaced by the cluster's; the old one is in {copy}")
+            self._report_replaced_keys(keys.copies(state) - copies)
             return self._finish(goals, former)
+
+    def _refuse_lost_pods(self, former: FormerWorkers) -> None:
+        """Raise UpError if a worker that has left the topology has pods that must not be deleted."""
+        if refusals := list(former.refusals(applied.load(self.plan.state.root), self.drain)):
+            advice = f"Nothing was changed. To reach the pods, put the worker back and run `{hardway('up')}`"
+            raise UpError("\n".join([*refusals, advice]))
 
     def has_found_other_builds(self) -> bool:
         """Return True if a node had an image of our daemons that was built from other sources."""
@@ -180,6 +187,10 @@ class BringUp:
         Folders(topology, state).spread()
         if new_admin and router.control(state).is_up():
             renewal.restart(router.control(state), ["gateway"])  # it holds the administrator's certificate
+
+    def _report_replaced_keys(self, copies: Iterable[Path]) -> None:
+        for copy in sorted(copies):
+            self.report.step(f"a key on a host was replaced by the cluster's; the old one is in {copy}")
 
     def _start_stopped_units(self, up: Iterable[Host], *, imports_first: bool) -> None:
         for host in up:

@@ -47,6 +47,12 @@ def test_a_second_start_writes_nothing(server: memoryapi.Server) -> None:
     assert server.writes == []
 
 
+def test_a_new_cluster_is_not_read_first(server: memoryapi.Server) -> None:
+    server.fail("GET", 500)
+    apply.settle(server.api, objects := everything(), are_new=True)
+    assert len(server.writes) == len(objects)
+
+
 def pod_of(deployment: Object) -> Object:
     spec: Object = deployment["spec"]["template"]["spec"]
     return spec
