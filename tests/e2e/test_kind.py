@@ -28,14 +28,13 @@ featureGates: {{MaxUnavailableStatefulSet: true}}
 nodes:
 - role: control-plane
   image: kindest/node:v1.35.1
-  labels: {{tier: front}}
   extraPortMappings: [{{containerPort: 80, hostPort: {port}}}]
   extraMounts: [{{hostPath: ./site, containerPath: /site}}, {{hostPath: note, containerPath: /etc/mine/file}}]
   kubeadmConfigPatches:
   - |
     kind: InitConfiguration
     nodeRegistration:
-      kubeletExtraArgs: {{node-labels: ingress-ready=true}}
+      kubeletExtraArgs: {{node-labels: "ingress-ready=true,tier=front"}}
 """
 APPLICATION = """\
 apiVersion: v1
