@@ -163,7 +163,7 @@ def stop_pods(
 
 def _running_pods(programs: _Programs, seconds: float, say: Say) -> list[RunningPod]:
     """Wait for the first report of each program."""
-    problems = dict.fromkeys(programs.sockets, "the node did not respond")
+    problems = dict.fromkeys(programs.sockets, "the program that stops them has failed or does not respond")
     silent, pods = set(programs.sockets), []
     deadline = time.monotonic() + seconds
     while silent & programs.sockets.keys() and time.monotonic() < deadline:
