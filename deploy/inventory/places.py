@@ -39,6 +39,7 @@ class Place:
     reason: str = ""
     is_in_memory: bool = False
     is_shared: bool = False
+    is_in_a_share: bool = False  # of the topology's `shares`
 
 
 @lru_cache(maxsize=1024)  # the same hundred paths are looked up for every host
@@ -72,7 +73,8 @@ def find(topology: Topology, state: State, host: str, given: str) -> Place:
     path = _resolved(state.host(host), PurePosixPath("/", given))
     for share in topology.shares:
         if path.is_relative_to(share.at) and (host in share.hosts or not share.hosts):
-            return Place(reason=f"which is the machine's folder {share.folder}", is_shared=True)
+            reason = f"which is the machine's folder {share.folder}"
+            return Place(reason=reason, is_shared=True, is_in_a_share=True)
     if path.is_relative_to(SHARED_DIRECTORY):
         return Place(reason="which all nodes share", is_shared=True)
     if _is_of_the_kernel(Path(path)):

@@ -8,6 +8,7 @@ from pathlib import Path, PurePosixPath
 import pytest
 
 from apimachinery.objects import Object
+from controllers.localpath.plan import SHARED_DIRECTORY
 from deploy import topology
 from deploy.bringup.clusters import DEFAULT
 from deploy.hosts import files, keycopies, programs
@@ -100,6 +101,20 @@ def test_each_volume_is_in_a_folder_or_is_named(state: State) -> None:
         "claim default/of-tmp: its data is in /tmp/data, which a host keeps only in memory",
     ]
     assert [each.title for each in inventory.in_memory()] == ["claim default/of-tmp"]
+
+
+def test_a_volume_of_the_default_class_is_named_only_if_a_share_has_its_data(state: State) -> None:
+    for_all = volume("pvc-c", "worker-0")
+    for_all["spec"]["local"]["path"] = f"{SHARED_DIRECTORY}/pvc-c"
+    del for_all["spec"]["nodeAffinity"]
+    inventory = inventory_of(state, volume("pvc-a", "worker-0"), volume("pvc-b", "worker-1"), for_all)
+    assert list(inventory.outside(WORKERS)) == []
+    kept_in = Path("/home/me/data")
+    shares = (Share(kept_in, places.PROVISIONED, hosts=("worker-0",)), Share(kept_in, SHARED_DIRECTORY))
+    assert list(replace(inventory, topology=replace(TOPOLOGY, shares=shares)).outside(WORKERS)) == [
+        f"claim default/of-{name}: its data is in {folder}/{name}, which is the machine's folder {kept_in}"
+        for name, folder in (("pvc-a", places.PROVISIONED), ("pvc-c", SHARED_DIRECTORY))
+    ]
 
 
 def test_a_removed_worker_loses_only_the_files_of_its_node(state: State) -> None:
