@@ -112,7 +112,9 @@ def _translated(arguments: argparse.Namespace) -> config.Translation:
         free_port=_free_port(),
         spare_ports=iter(_free_port, None),
     )
-    with nodes.reading(_source(arguments.config), Failed) as root:
+    source = _source(arguments.config)  # first, or a script that writes to the pipe could get SIGPIPE
+    config.check_options(given)
+    with nodes.reading(source, Failed) as root:
         translation = config.translate(root, given)
         config.check_with_daemons(translation)
     return translation

@@ -120,12 +120,24 @@ class Translation:
         return self.draft.warnings
 
 
+def check_options(given: Given) -> None:
+    """Check the values from outside the file, whose errors must not name a line of it. Raises Invalid."""
+    if given.name:
+        _check_name("--name or $KIND_CLUSTER_NAME", given.name)
+    if given.image:
+        _release("--image", given.image, given, [])
+
+
+def _check_name(where: str, name: str) -> None:
+    if len(name) > MAX_NAME or not fields.HOST_NAME.fullmatch(name):
+        raise Invalid(where, f"{name!r} must be a lower-case DNS name of at most {MAX_NAME} characters")
+
+
 def translate(root: Node, given: Given) -> Translation:
     """Translate a configuration. Raises Invalid."""
     file, cluster = Place(root), _with_defaults(root)
     name, nodes = given.name or cluster["name"] or DEFAULT_NAME, cluster["nodes"]
-    if len(name) > MAX_NAME or not fields.HOST_NAME.fullmatch(name):
-        raise Invalid("name", f"{name!r} must be a lower-case DNS name of at most {MAX_NAME} characters")
+    _check_name("name", name)
     draft = _start(name, cluster["networking"], given, file)
     if release := _version(nodes, given, draft.warnings):
         draft.topology["kubernetesVersion"] = release

@@ -214,6 +214,17 @@ def test_the_variable_replaces_only_a_version_that_cannot_be_emulated(
     assert [words[-1].partition("=")[2] for words in ran if words[0] == "up"] == ["v1.34.0", "v1.35.1"]
 
 
+@pytest.mark.parametrize(
+    "option", ["--image=kindest/node:v1.29.2", "--image=kindest/node", "--image=own:1", "--name=Upper"]
+)
+def test_an_error_in_an_option_names_no_line_of_the_file(
+    states: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], option: str
+) -> None:
+    monkeypatch.delenv(version.VARIABLE, raising=False)
+    assert create(states, "name: right", option) == 1
+    assert capsys.readouterr().err.startswith(f"ERROR: {option.partition('=')[0]}")
+
+
 def test_a_quiet_command_still_prints_why_it_failed(
     states: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
