@@ -39,6 +39,14 @@ def objects(host: str, for_pods: str) -> list[tuple[GVR, Object]]:
     ]
 
 
+async def _withdraw(client: RestClient, kind: GVR) -> None:
+    """Delete our object, unless the user has written its data. `kubectl apply` leaves our label on it."""
+    for each in (await client.list(kind, NAMESPACE, label_selector=f"{LABEL}={MANAGER}"))["items"]:
+        entries = each["metadata"].get("managedFields") or ()
+        if all(entry["manager"] == MANAGER for entry in entries if "f:data" in entry["fieldsV1"]):
+            await client.delete_object(kind, each)
+
+
 async def publish(client: RestClient, host: str, for_pods: str = "") -> None:
     """Apply the ConfigMap that advertises `host`, or delete it if `host` is empty. Raises StatusError.
 
@@ -46,7 +54,7 @@ async def publish(client: RestClient, host: str, for_pods: str = "") -> None:
     """
     for kind, obj in objects(host, for_pods):
         if not host:
-            await client.delete_collection(kind, NAMESPACE, label_selector=f"{LABEL}={MANAGER}")
+            await _withdraw(client, kind)
             continue
         try:
             await client.patch(

@@ -47,10 +47,16 @@ def test_the_registry_is_published_while_its_port_is_ours_and_the_users_own_stay
             assert await published(client) == [{"host": "a:1", "hostFromClusterNetwork": "c:3"}]
             await hosting.publish(client, "")
             own = {"metadata": {"name": hosting.NAME}, "data": {"localRegistryHosting.v1": "host: own"}}
-            await client.create(CONFIGMAPS, own, "kube-public")
-            for name in ("a:1", ""):
-                await hosting.publish(client, name)
-                assert await published(client) == [{"host": "own"}]
+            for is_written_over_ours in (False, True):
+                if is_written_over_ours:  # as by `kubectl apply`, which keeps our label
+                    await hosting.publish(client, "a:1")
+                    await client.patch(CONFIGMAPS, hosting.NAME, own, "kube-public")
+                else:
+                    await client.create(CONFIGMAPS, own, "kube-public")
+                for name in ("a:1", ""):
+                    await hosting.publish(client, name)
+                    assert await published(client) == [{"host": "own"}]
+                await client.delete(CONFIGMAPS, hosting.NAME, "kube-public")
 
     asyncio.run(run())
 
