@@ -26,9 +26,13 @@ hosts:
   - {name: balancer, role: balancer, address: 10.240.0.30}
 ```
 
-The file is YAML or JSON, in any encoding of Unicode, with one document of at most 32 MiB. A key that is
-unknown or appears twice, a wrong type and a missing value are refused with file, line and field. A list or
-mapping may be empty.
+The file is YAML or JSON, in any encoding of Unicode, with one document of at most 32 MiB and 500,000 keys and
+values. A key that is unknown or appears twice, a wrong type and a missing value are refused with file, line
+and field. A list or mapping may be empty.
+
+A cluster can have at most 9 controllers and 200 workers. A larger cluster or backup from an earlier release
+keeps working, but cannot grow. `hardway doctor` and `hardway up` warn if the machine has too little memory or
+disk space for the number of hosts.
 
 ## Fields
 
