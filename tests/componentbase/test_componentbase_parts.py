@@ -156,7 +156,7 @@ sys.exit(tasks.run(main, shutdown_grace=0.3))
         ("await asyncio.Event().wait()", [signal.SIGTERM], 0, "shutting down signal=SIGTERM"),
         ("await asyncio.Event().wait()", [signal.SIGINT], 0, "signal=SIGINT"),
         ("raise RuntimeError('bad')", [], 1, "Traceback"),
-        ("open('/no/such/kubeconfig')", [], 1, "No such file or directory: '/no/such/kubeconfig'\n"),
+        ("open('/no/such/kubeconfig')", [], 1, "/no/such/kubeconfig: No such file or directory\n"),
         ("return", [], 0, ""),
         (
             "while True:\n            try: await asyncio.sleep(60)\n            except BaseException: pass",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import itertools
 from pathlib import Path
 from typing import Any
@@ -108,7 +109,7 @@ def test_directories_that_hold_nothing(tmp_path: Path) -> None:
 
 async def idle_kubelet(root: Path, clock: VirtualClock) -> Any:
     """A kubelet without pods, none of whose loops runs."""
-    client = AsyncMock()
+    client = AsyncMock(within=asyncio.timeout)
     client.get.return_value = client.patch.return_value = {}
     settings = Settings(KubeletConfig(eviction_hard={}), "node", ("10.0.0.1",), root)
     made = Kubelet(settings, client, FakeRuntime(clock.now), clock, Mock())

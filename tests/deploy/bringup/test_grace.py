@@ -134,7 +134,7 @@ def test_the_limit_is_for_all_stages_together(tmp_path: Path) -> None:
 
     class Said(list[str]):
         def append(self, line: str) -> None:
-            clock.advance(7)  # as long as the slow pod has taken
+            clock.advance(7 if "was killed" in line else 0)  # as long as the slow pod has taken
 
     with virtualtime.replace_time(clock):
         pods = pod("slow"), pod("short", terminationGracePeriodSeconds=4), pod("db")
