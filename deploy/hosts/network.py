@@ -33,6 +33,7 @@ ROUTER_SYSCTLS = {
     "net/ipv4/conf/default/rp_filter": "0",
     # Hash the ports too, so that connections of one client to a load balancer reach several nodes.
     "net/ipv4/fib_multipath_hash_policy": "1",
+    "net/ipv4/icmp_ratelimit": "0",  # for UNROUTED_PODS
 }
 HOST_SYSCTLS = {
     "net/ipv4/ip_forward": "1",
@@ -65,6 +66,16 @@ table %s hardway-loopback {
         type filter hook forward priority 0;
         ip daddr 127.0.0.0/8 drop
         ip saddr 127.0.0.0/8 drop
+    }
+}
+"""
+# The kernel reports a missing route to a host only once a second, so most connections would hang. After a
+# start, a webhook would then delay the write of the cloud controller's Lease, without which no route is made.
+UNROUTED_PODS = """\
+table ip hardway-unrouted {
+    chain prerouting {
+        type filter hook prerouting priority 0;
+        ip daddr %s fib daddr oif missing reject with icmp type net-unreachable
     }
 }
 """
@@ -155,6 +166,7 @@ def open_router(path: Path, network: Network) -> bool:
     path.touch(mode=0o600)
     _pin_fresh(path, ROUTER_SYSCTLS | (IPV6_SYSCTLS if network.ipv6 else {}))
     run(path, router_plan(network))
+    feed(path, ["nft", "-f", "-"], UNROUTED_PODS % network.pods)  # if this fails, the kernel's reports remain
     return True
 
 
