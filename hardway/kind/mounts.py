@@ -67,6 +67,7 @@ REFUSED = {
     r"/var/lib/kubelet/(config\.yaml|instance-config\.yaml|kubeadm-flags\.env|pki)|/etc/default(/kubelet)?": (
         "the kubelet does not read it; use a KubeletConfiguration or `kubeletExtraArgs`"
     ),
+    r"/(proc|sys)(/.*)?": "each node has its own, and needs none of the machine's; remove the mount",
     r"/etc/cni/net\.d": "Hardway keeps its own files there; mount other files one by one",
     r"/etc/containerd(/config\.toml|/cri-base\.json)?": "use `containerdConfigPatches`, or mount `certs.d`",
     r"/etc/(systemd|sysctl\.d|sysctl\.conf|modules-load\.d)(/.*)?|(/usr)?/lib/systemd(/.*)?|/kind(/.*)?": (

@@ -95,6 +95,12 @@ def test_a_path_that_cannot_have_its_meaning_is_refused(path: str) -> None:
         parsed(mounted(path))
 
 
+@pytest.mark.parametrize("path", ["/sys/fs/cgroup", "/sys", "/proc/sys"])
+def test_a_mount_of_the_kernels_files_is_to_be_removed_and_not_moved(path: str) -> None:
+    with pytest.raises(Invalid, match=r"remove the mount$"):
+        parsed(mounted(path))
+
+
 def test_a_schedulers_configuration_finds_kubeadms_kubeconfig(tmp_path: Path) -> None:
     found = parsed(patches("{kind: ClusterConfiguration, scheduler: {extraArgs: {config: /a.yaml}}}"))
     plan = Plan(found, State(found.name, tmp_path))
