@@ -72,7 +72,10 @@ def main(argv: Sequence[str]) -> int:
         _adjust_oom_score(config.oom_score_adj)
     node = values.hostname_override or config.hostname_override or socket.gethostname()
     kubeconfig = config.kubeconfig or values.kubeconfig
-    config = replace(config, master=values.master)
+    config = replace(config, master=values.master, enforces_policies=values.policies)
+    if values.policies_only and not values.policies:
+        logger.error("--policies-only contradicts --policies=false")
+        return 1
     if values.policies_only:
         return tasks.run(
             lambda: run_policies(config, kubeconfig, node.strip().lower(), values.policy_metrics_port)
@@ -205,7 +208,8 @@ async def _serve(
             group.create_task(proxy.run(), name="proxy")
             group.create_task(checks.run(), name="health-checks")
             if all(mode.policies for mode in modes.values()):
-                group.create_task(agent.run(), name="policies")
+                if config.enforces_policies:
+                    group.create_task(agent.run(), name="policies")
                 group.create_task(bridgefilter.watch(families, config.sync_period), name="bridge")
             if config.mode == "nftables":
                 group.create_task(_follow_service_cidrs(client, proxy), name="service-cidrs")

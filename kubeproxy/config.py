@@ -54,6 +54,7 @@ class Config:
     mode: str = DEFAULT_MODE
     kubeconfig: str = ""
     master: str = ""  # the flag of that name; the file has no such field
+    enforces_policies: bool = True  # the flag `--policies`, likewise
     qps: float = 0.0
     burst: int = 0
     cluster_cidrs: tuple[str, ...] = ()

@@ -59,6 +59,7 @@ def declare_flags() -> Flags:
     flags.string("hostname-override", "", "The name of this node, if it is not the host's name.")
     flags.string("kubeconfig", "", "The kubeconfig to use when the configuration file names none.")
     flags.boolean("cleanup", False, "Remove this proxy's rules and exit.")
+    flags.boolean("policies", True, "Enforce NetworkPolicies. Turn this off if the network plugin does.")
     flags.boolean("policies-only", False, "Only enforce NetworkPolicies, beside another proxy.")
     flags.port("policy-metrics-port", 0, "With --policies-only, serve /metrics and /healthz on loopback.")
     for name, (field, declare) in FIELDS.items():

@@ -308,6 +308,8 @@ def _proxy_flags(host: Host, *, policies_only: bool) -> dict[str, str]:
 
 def _kubeproxy(topology: Topology, host: Host) -> Unit:
     flags = _proxy_flags(host, policies_only=not topology.network.has_proxy)
+    if not topology.network.has_policies and topology.change_of(host, "kubeproxy").exec is None:
+        flags["policies"] = "false"
     return Unit(name="kubeproxy", package="kubeproxy", flags=flags)
 
 
@@ -400,6 +402,8 @@ def unit_names(topology: Topology, host: Host) -> tuple[str, ...]:
         absent.add("overlay")
     if topology.change_of(host, "kubeproxy").exec is None:  # our kube-proxy also enforces the policies
         absent.add(NETWORK_POLICY)
+    if not topology.network.has_policies:
+        absent |= {NETWORK_POLICY} if topology.network.has_proxy else {NETWORK_POLICY, "kubeproxy"}
     names = () if host.role == "controller" and topology.has_static_pods else UNITS[host.role]
     if host.role == "controller" and topology.runs_pods(host):
         names = (*names, *UNITS["worker"])

@@ -98,6 +98,7 @@ RULES: Mapping[str, Rule] = {
     "network.proxyMode": _network(Needs.RESTART, "proxy_mode"),
     "network.ipvsScheduler": _network(Needs.RESTART, "ipvs_scheduler"),
     "network.podNetwork": _network(Needs.RESTART, "pod_network"),
+    "network.policies": _network(Needs.RESTART, "has_policies"),
     "network.outside": Rule(Needs.UP),
     "network.outsideAllow": Rule(
         Needs.RESTART,

@@ -241,6 +241,9 @@ NETWORK = Record(
     Field("podNetwork", Choice(POD_NETWORKS), POD_NETWORKS[0],
           meaning="How traffic travels between pods on different nodes. `overlay` encapsulates it in UDP "
               "(VXLAN). Use `none` to install [your own pod network](addons.md#replace-a-built-in-part)."),
+    Field("policies", Switch(), True,
+          meaning="Whether Hardway enforces NetworkPolicies. With `podNetwork: none`, `false` leaves them to "
+              "your own pod network."),
     Field("outside", Choice(OUTSIDE), OUTSIDE[0],
           meaning="What pods and hosts can reach outside the cluster: whatever this machine can, or nothing. "
           "`HARDWAY_OUTSIDE=none` turns egress off, whatever the file says."),

@@ -90,6 +90,7 @@ class Network:
     proxy_mode: str = PROXY_MODES[0]  # KubeProxyConfiguration.mode
     ipvs_scheduler: str = USUAL_SCHEDULER
     pod_network: str = POD_NETWORKS[0]
+    has_policies: bool = True  # False leaves NetworkPolicies to the user's pod network
     load_balancers: ipaddress.IPv4Network | None = None  # addresses for Services of type LoadBalancer
     # What pods and hosts can reach outside the local cluster: whatever the machine can, or nothing.
     outside: str = OUTSIDE[0]

@@ -223,6 +223,7 @@ def _network(given: Fields, name: str, hosts: Sequence[Host]) -> Network:
         proxy_mode=given["proxyMode"],
         ipvs_scheduler=given["ipvsScheduler"],
         pod_network=way,
+        has_policies=given["policies"],
         load_balancers=_load_balancers(given["loadBalancers"], name),
         outside=given["outside"],
         outside_allow=given["outsideAllow"],
@@ -439,6 +440,8 @@ def _check_combinations(topology: Topology) -> None:
         for part, value in (("labels", host.labels), ("taints", host.taints)):
             if value and not topology.runs_pods(host):
                 raise Invalid(f"hosts[{at}].{part}", f"{host.name} runs no pods, so it has no node")
+    if network.has_pod_network and not network.has_policies:
+        raise Invalid("network.policies", "can be false only with `podNetwork: none`")
     if not network.has_proxy and any(topology.change_of(host, "kubeproxy").exec for host in hosts):
         raise Invalid(
             "network.proxyMode",

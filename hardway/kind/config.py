@@ -216,6 +216,7 @@ def _start(name: str, networking: Fields, given: Given, file: Place) -> Draft:
     draft.set(("network", "ipFamily"), networking["ipFamily"], place / "ipFamily")
     if networking["disableDefaultCNI"]:
         draft.set(("network", "podNetwork"), "none", place / "disableDefaultCNI")
+        draft.set(("network", "policies"), False, place / "disableDefaultCNI")  # kind's CNI enforces them
     if networking["dnsSearch"] is not None:
         draft.set(("network", "dnsSearch"), list(networking["dnsSearch"]), place / "dnsSearch")
     return draft

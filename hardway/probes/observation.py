@@ -195,10 +195,11 @@ class Observation:
         if end.address in self.rules[end.host].isolated(family, MAPS[direction]):
             return
         name, topic = f"NetworkPolicy {o.key(policies[0])}", Topic.POLICY_RULES
-        if self.topology.network.proxy_mode == "userspace":
+        network = self.topology.network
+        if network.has_policies and network.proxy_mode == "userspace":
             text = f"{name} is not enforced: kube-proxy's userspace mode has no packet filter"
             yield Finding(topic, end.host, text, fatal=False)
-        elif self.topology.is_bare or self.facts[end.host].nftables is None:
+        elif self.topology.is_bare or not network.has_policies or self.facts[end.host].nftables is None:
             text = f"no Hardway rule was found for {name}; a network plugin may still enforce it"
             yield Finding(topic, end.host, text, fatal=False)
         else:

@@ -208,6 +208,22 @@ def test_a_node_has_one_policy_agent_with_any_proxy(
     assert (agent.name, "policies-only" in agent.flags) == (unit, policies_only)
 
 
+@pytest.mark.parametrize(
+    ("mode", "change", "expected"),
+    [("iptables", {}, ["false"]), ("none", {}, []), ("iptables", {"exec": "/opt/kube-proxy"}, [None])],
+)
+def test_policies_can_be_left_to_the_users_pod_network(
+    mode: str, change: dict[str, str], expected: list[str | None]
+) -> None:
+    network = {"podNetwork": "none", "policies": False, "proxyMode": mode}
+    found = parsed(network=network, units={"kubeproxy": change})
+    units = units_for(found, found.hosts[0], cgroup_root="/")
+    proxies = [each for each in units if each.name in ("kubeproxy", "networkpolicy")]
+    assert [each.flags.get("policies") for each in proxies] == expected
+    with pytest.raises(TopologyError, match=r"network\.policies: can be false only"):
+        parsed(network={"policies": False})
+
+
 def test_without_our_proxy_policies_stay() -> None:
     found = parsed(network=NO_PROXY)
     assert "--policies-only=true" in units_for(found, found.hosts[0], cgroup_root="/")[-1].argv

@@ -132,7 +132,7 @@ def test_each_field_has_a_rule_and_a_row() -> None:
     fields = [where for where, _ in walk(TOPOLOGY)]
     leaves = {one for one in fields if not any(each.startswith((f"{one}.", f"{one}[")) for each in fields)}
     # With `machine`, it is another kind of cluster.
-    assert leaves == {*CHANGES, *IPV6_CHANGES, "hosts[].machine"}
+    assert leaves == {*CHANGES, *IPV6_CHANGES, "network.policies", "hosts[].machine"}
     assert set(RULES) <= set(fields)
     general = set(RULES) - {"hosts"}
     assert [one for one in leaves if not any(f"{one}.".startswith((f"{r}.", f"{r}[")) for r in general)] == []
@@ -168,6 +168,14 @@ def test_a_cluster_keeps_its_ranges_of_ipv6(field: str, value: str) -> None:
     before = topology.parse(BASE | {"network": network})
     after = topology.parse(BASE | {"network": network | {"ipv6": {field.rpartition(".")[2]: value}}})
     assert [change.where for change in refused(before, after)] == [field]
+
+
+def test_leaving_policies_to_the_pod_network_needs_a_restart() -> None:
+    network = BASE["network"] | {"podNetwork": "none"}
+    before = topology.parse(BASE | {"network": network})
+    after = topology.parse(BASE | {"network": network | {"policies": False}})
+    found = changes(values(before, before.hosts[0]), after, after.hosts[0])
+    assert [(each.where, each.needs) for each in found] == [("network.policies", RESTART)]
 
 
 @pytest.fixture

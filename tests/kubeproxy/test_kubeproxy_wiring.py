@@ -155,6 +155,11 @@ def only_policies(place: Place) -> Start:
     return Start(rows, basics(place), STUBS)
 
 
+def without_policies(place: Place) -> Start:
+    row = wiring.state("--policies=false", lambda: wiring.task_names() & {"policies", "bridge"}, {"bridge"})
+    return Start([row], basics(place), STUBS)
+
+
 def from_a_file(place: Place) -> Start:
     config = {"apiVersion": "kubeproxy.config.k8s.io/v1alpha1", "kind": "KubeProxyConfiguration"}
     addresses = {f"{name}BindAddress": f"127.0.0.1:{free_port()}" for name in ("healthz", "metrics")}
@@ -184,6 +189,7 @@ STARTS = (
     with_iptables,
     with_ipvs,
     only_policies,
+    without_policies,
     from_a_file,
     cleaning_up,
     other_local_mode,

@@ -85,7 +85,8 @@ def test_networking() -> None:
     assert (found.network.pod_ranges, found.network.proxy_mode) == ("10.240.0.0/16,fd00:1::/56", "iptables")
     assert found.outside == ("127.0.0.1", 7443) and str(found.network.router) == "172.30.240.1/24"
     network = parsed("networking: {disableDefaultCNI: true, kubeProxyMode: none}").network
-    assert not network.has_pod_network and not network.has_proxy
+    assert not network.has_pod_network and not network.has_proxy and not network.has_policies
+    assert parsed("networking: {kubeProxyMode: none}").network.has_policies
 
 
 def test_gates_reach_every_component() -> None:

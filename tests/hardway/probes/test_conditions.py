@@ -255,6 +255,8 @@ def test_the_proxy_mode_decides_which_rules_are_expected() -> None:
     userspace = with_network(seen, proxy_mode="userspace")
     assert_says(userspace.bridge_filter(NODE_0, IPV4), "")
     assert_says(userspace.policy_rules(FAR, "Ingress", IPV4), "userspace mode has no packet filter")
+    left = with_network(userspace, pod_network="none", has_policies=False)
+    assert_says(left.policy_rules(FAR, "Ingress", IPV4), "a network plugin may still enforce it")
     assert_says(with_network(seen, proxy_mode="none").service_rules(NODE_0, port), "")
     (unread,) = observation(NODE_1, DENIED, nftables=None).policy_rules(FAR, "Ingress", IPV4)
     assert not unread.fatal and "may still enforce" in unread.text
