@@ -37,6 +37,7 @@ def hosts(machine: PrivateMachine) -> Iterator[ScriptedHosts]:
     with healthymachine.equipped(machine), booted(machine, state) as made:
         machine.install("dpkg-query", "echo installed")
         machine.write(state.run / "egress", "none")
+        machine.write("/proc/self/mountinfo", "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n")
         state.router_netns.symlink_to(f"/proc/{made.supervisor.pid}/ns/net")
         with socket.create_server((layout.REGISTRY.address, 443)):
             yield made

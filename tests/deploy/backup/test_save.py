@@ -149,7 +149,7 @@ def test_the_snapshot_is_that_of_the_first_member_with_a_quorum(mine: Old, hosts
     save.save(mine.source(hosts), mine.file, save.PARTS, said.append)
     assert members(mine.file)[archive.SNAPSHOT] == mine.snapshot.read_bytes()
     assert said == [
-        "controller-0: its etcd member cannot serve reads; see `hardway status`",
+        "controller-0: its etcd member cannot serve reads",
         "controller-1: no response",
     ]
 

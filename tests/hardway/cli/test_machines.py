@@ -20,7 +20,7 @@ from types import MappingProxyType
 import pytest
 
 from apimachinery.objects import Object
-from deploy import topology
+from deploy import advice, topology
 from deploy.access.api import Api
 from deploy.addons.folders import REMOVED, changes
 from deploy.bringup import applied, down
@@ -204,7 +204,8 @@ def test_add_ons_go_to_all_controllers(
     shutil.rmtree(folders[2].parent)
     (tmp_path / "mine.yaml").write_text(ADDON)
     assert machines.hardway("addons", "add", str(tmp_path / "mine.yaml")) == 0
-    assert "controller-2: it is not reachable; run `hardway up` to apply" in capsys.readouterr().out
+    said = capsys.readouterr().out
+    assert f"controller-2: it is not reachable; run `{advice.hardway('up')}` to apply" in said
     first, second = ((folder / "mine.yaml").read_bytes() for folder in folders[:2])
     assert first == second and b"Reconcile" in first
     state = State("far", machines.state)
@@ -246,7 +247,7 @@ def test_open_finds_the_node_port_of_a_service(
     said = capsys.readouterr().err
     assert "default/empty: no pod behind it is ready" in said
     assert "default/inner is only reachable from inside the cluster" in said
-    assert "To expose it, run: kubectl -n default patch service inner" in said
+    assert f"To expose it, run: {advice.kubectl('-n default patch service inner')}" in said
 
 
 def test_why_adds_the_log_of_a_silent_kubelet(
@@ -312,7 +313,7 @@ def test_load_brings_an_image_to_all_workers(
     assert machines.hardway("load", archive) == 0
     said = capsys.readouterr().out
     assert f"{archives.NAME}: worker-0 has it\n" in said
-    assert "worker-1: it is not reachable; `hardway up` loads the images there" in said
+    assert f"worker-1: it is not reachable; `{advice.hardway('up')}` loads the images there" in said
 
 
 def test_load_brings_an_image_only_to_the_named_workers(
