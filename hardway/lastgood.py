@@ -14,7 +14,7 @@ import json
 import os
 import sys
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from importlib.machinery import ModuleSpec, SourceFileLoader
 from pathlib import Path
 from types import CodeType
@@ -26,6 +26,8 @@ SAVED = ROOT / "hardway" / "__pycache__" / "last-good-v1.json"
 ERROR_VARIABLE = "HARDWAY_IMPORT_ERROR"
 # These commands do not start daemons, so it is harmless if they run older code.
 COMMANDS = ("down", "clean", "logs", "export-logs", "status", "list", "version")
+
+_has_restarted = False
 
 
 def _imported_files() -> dict[str, str]:
@@ -81,8 +83,21 @@ def start_again(error: Exception) -> NoReturn:
     os.execve(sys.executable, arguments, {**os.environ, ERROR_VARIABLE: report.rstrip()})
 
 
+@contextlib.contextmanager
+def late_imports() -> Iterator[None]:
+    """Treat an error in the block like one of the first imports. The command must not have acted yet."""
+    try:
+        yield
+    except Exception as error:
+        if _has_restarted:
+            raise
+        start_again(error)
+
+
 def use_saved() -> None:
     """Make later imports use the saved last-known-good source code, if a saved copy exists."""
+    global _has_restarted
+    _has_restarted = True
     with contextlib.suppress(OSError, ValueError):
         sys.meta_path.insert(0, _Finder(json.loads(SAVED.read_bytes())))
 

@@ -140,6 +140,11 @@ class State:
         return self.root / "images"
 
     @property
+    def chaos(self) -> Path:
+        """Return the directory for active faults, histories and reports. The first of these creates it."""
+        return self.root / "chaos"
+
+    @property
     def kubeconfig(self) -> Path:
         """The kubeconfig that Hardway's own commands use, and pass to any kubectl they start."""
         return self.root / "pki" / "commands.kubeconfig"

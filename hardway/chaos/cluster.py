@@ -102,7 +102,7 @@ class Cluster:
     @property
     def folder(self) -> Path:
         """Return the directory for active faults, histories and reports."""
-        return self.state.root / "chaos"
+        return self.state.chaos
 
     def hosts(self, role: str) -> tuple[str, ...]:
         # A host with both roles counts as a controller, because its faults hit the control plane.

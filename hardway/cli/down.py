@@ -12,7 +12,7 @@ from deploy.access import kubeconfig
 from deploy.bringup import down
 from deploy.plan import folder
 from deploy.topology import Host, origin
-from hardway.chaos import commands as chaos
+from hardway import lastgood
 from hardway.cli.context import Context
 
 
@@ -36,8 +36,15 @@ def stop(context: Context) -> int:
     return _stop(context)
 
 
+def _undo_faults(context: Context) -> None:
+    if context.state.chaos.exists():
+        with lastgood.late_imports():  # they would take a twentieth of the time in which a cluster stops
+            from hardway.chaos import commands
+        commands.before_down(context.topology, context.state, context.arguments)
+
+
 def _stop(context: Context, *, at_once: bool = False) -> int:
-    chaos.before_down(context.topology, context.state, context.arguments)
+    _undo_faults(context)
     stopped = down.stop(
         context.state,
         context.topology,
@@ -76,7 +83,8 @@ def _abandoned_machines(context: Context) -> list[Host]:
 
     They are still in the applied topology, because `hardway up` may never be able to apply the removal.
     """
-    from deploy.machines import roster
+    with lastgood.late_imports():
+        from deploy.machines import roster
 
     try:
         listed = topology.load(origin.read(context.state.root / origin.APPLIED).file).hosts
@@ -87,14 +95,14 @@ def _abandoned_machines(context: Context) -> list[Host]:
 
 
 def down_on_machines(context: Context, word: str = "stop") -> int:
-    # Imported here, because they would take a twentieth of the time in which a local cluster stops.
-    from deploy.machines import facts, grace, up
-    from deploy.machines.ssh import each
+    with lastgood.late_imports():  # a local cluster stops sooner without them
+        from deploy.machines import facts, grace, up
+        from deploy.machines.ssh import each
 
     others, given_up = [], _abandoned_machines(context)
     for host in given_up:
         print(f"{host.name}: skipped, because it is unreachable and no longer in the topology")
-    chaos.before_down(context.topology, context.state, context.arguments)
+    _undo_faults(context)
     nodes = [host for host in context.topology.nodes if host not in given_up]
     grace.stop_pods(
         context.state, context.topology, nodes, context.arguments.grace_period, partial(print, flush=True)

@@ -50,7 +50,12 @@ def test_the_options_of_a_command_import_no_other_command(line: str) -> None:
 
 
 def test_down_starts_without_slow_modules() -> None:
-    assert not imported("down", "--help") & {"cryptography", "deploy.machines.up", "prometheus_client"}
+    assert not imported("down", "--help") & {
+        "cryptography",
+        "deploy.machines.up",
+        "hardway.chaos",
+        "prometheus_client",
+    }
 
 
 def test_status_imports_no_other_command_and_no_code_that_starts_hosts(tmp_path: Path) -> None:

@@ -14,6 +14,7 @@ import pytest
 
 from componentbase import log, stacks
 from deploy import ROOT
+from deploy.plan.state import State
 from deploy.topology import Host
 from hardway.probes import health, tracebacks
 from hardway.probes.placement import Instance
@@ -77,6 +78,13 @@ def test_down_works_while_the_code_does_not_import(tmp_path: Path) -> None:
         return subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=100, check=False)
 
     assert hardway("version").returncode == 0
+    # `down` imports the code of chaos late, and only for a cluster that has had a fault.
+    State("lab", tmp_path / "state").make()
+    (tmp_path / "state/chaos").mkdir()
+    (tmp_path / "hardway/chaos/active.py").write_text("misspelt\n")
+    late = hardway("down")
+    assert (late.returncode, late.stdout) == (0, "the cluster was already down\n")
+    assert 'active.py", line 1' in late.stderr
     # A command does not need the code of others, and leaves the saved copy alone while that code is broken.
     (tmp_path / "hardway/cli/down.py").write_text("def unfinished(:\n")
     (tmp_path / "hardway/cli/general.py").touch()
