@@ -41,4 +41,5 @@ def add_to(topology: dict[str, Any]) -> None:
         named.add(port)
         if ports.has_listener("TCP", "127.0.0.1", port):
             topology["localRegistry"] = "none"
+    topology.setdefault("localRegistry", "none")
     topology["machineRegistries"] = [ADVERTISED, *sorted(filter(None, named))]

@@ -46,6 +46,10 @@ def test_the_clusters_registry_takes_a_named_port_only_if_it_is_free(
     assert created("free", text).local_registry == port
 
 
+def test_no_registry_is_published_unless_the_project_names_its_port() -> None:
+    assert created("plain").local_registry is None
+
+
 @pytest.mark.parametrize(("source", "below"), [("certs", ""), ("certs/localhost:5001", "/localhost:5001")])
 def test_a_mounted_certs_d_names_a_port(source: str, below: str) -> None:
     for name in ("localhost:5001", "example.test:5002"):
