@@ -103,6 +103,7 @@ def test_only_the_end_of_a_fault_starts_hosts_while_down_holds_the_lock(
     state: State, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cluster, steps = Cluster.load(state.root / clusters.KEPT, state.root), []
+    state.chaos.mkdir()  # the record of a fault would have created it
 
     def undo(_: Cluster) -> None:
         with pytest.raises(Busy), state.lock():
