@@ -234,8 +234,9 @@ def test_egress_gets_its_rules_once_and_a_closed_cluster_none(machine: PrivateMa
 
     machine.install("nft", "cat > /run/rules")
     network.open_router(state.router_netns, SMALL.network)
+    before = machine.commands()
     router.start_egress(state, SMALL)
-    assert rules() == 0 and machine.commands() == []
+    assert rules() == 0 and machine.commands() == before
     for _ in range(2):
         router.start_egress(state, OPEN)
         assert rules() == len(plan.ROUTE_RULES) and plan.TABLE in Path("/run/rules").read_text()
