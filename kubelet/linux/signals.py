@@ -81,6 +81,8 @@ def has_effect(pid: int, number: int | None) -> bool:
                 earlier = now
             elif (earlier.waits_in and now.waits_in) or now.ticks > earlier.ticks:
                 return False
+            elif now.waits_in:  # the earlier sample saw it fall asleep, while it was still on a run queue
+                earlier = now
     return True
 
 

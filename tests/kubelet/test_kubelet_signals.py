@@ -1,6 +1,7 @@
 """Whether a signal has an effect on a process is predicted from /proc, and then compared with the kernel."""
 
 import contextlib
+import itertools
 import os
 import signal
 import subprocess
@@ -68,6 +69,19 @@ def test_a_dropped_signal_is_recognized(program: str, is_init: bool, monkeypatch
         assert not signals.has_effect(pid, signal.SIGTERM)
         # Python has a handler for SIGINT.
         assert signals.has_effect(pid, signal.SIGINT) and signals.has_effect(pid, None)
+
+
+def test_a_process_that_is_falling_asleep_at_the_first_sample_is_recognized(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """The kernel counts the sleep at once, but names no function while the process is on a run queue."""
+    fields = dict.fromkeys(("SigIgn", "SigCgt", "SigBlk", "TracerPid", "voluntary_ctxt_switches"), "0")
+    waits = itertools.chain([""], itertools.repeat("hrtimer_nanosleep"))
+    monkeypatch.setattr(signals, "PAUSE", 0)
+    monkeypatch.setattr(
+        signals, "_sample", lambda _: signals.Sample(fields | {"NSpid": "7 1"}, next(waits), 0)
+    )
+    assert not signals.has_effect(7, signal.SIGTERM)
 
 
 def test_a_process_that_cannot_be_read_is_waited_for(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
