@@ -30,16 +30,12 @@ IS_IN_PLACE := made=$$(sed -n "s|^command = .* -m venv [^/]*/|/|p" $(VENV)/pyven
 
 PACKAGES := apimachinery apiserver cloudcontroller clusterdns componentbase controllers deploy etcdlite hardway kubeclient kubelet kubeproxy metricsserver ociimage pki scheduler
 
-# The parts of `make test-all`; tests/conftest.py says what is in them.
-PLAIN := $(addprefix test-,serial e2e chaos drills rootless embedded world machines bare browser install fresh unfriendly released)
-PARTS := test-medium test-slow test-random test-http test-real $(PLAIN) test-etcd test-labs docs
-
 # Tests and measurements need nothing of the world, so their clusters have no egress.
 labs robustness bench: export HARDWAY_OUTSIDE := none
 # A cluster starts many Python programs, which must not compile the same modules each time.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: help up down status smoke labs chaos test test-quick test-core test-changed test-all test-guest $(PARTS) unit e2e simulate robustness verify fix bench clean generate environment programs parts pictures dist
+.PHONY: help up down status smoke labs chaos test test-changed test-ci test-all test-guest simulate robustness verify fix bench clean generate environment programs pictures dist
 
 help: ## Show the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -68,78 +64,37 @@ labs: $(TESTS) ## Run every command of every lab on new hosts, and compare the o
 		for state in .state/tests/labs .state/tests/labs-second; do $(BIN)/hardway --state $$state clean > /dev/null; done; \
 		$(BIN)/hardway --name kubeadm --state .state/tests/labs-kubeadm bare clean > /dev/null; exit $$code
 
-LISTED := $(if $(SKIPS),--skips="$(SKIPS)")
-PYTEST  = $(BIN)/pytest -q --progress=$@ $(LISTED)
-TWO    := --forks 2
-# Where many tests wait for a daemon or a timeout, it takes more workers to fill two cores.
-THREE  := --forks 3
-FOUR   := --forks 4
-# Tests on a cluster mostly wait, so several clusters run at once. With CLUSTERS=0, pytest starts no workers.
+PYTEST = $(BIN)/pytest -q --progress=$@ --forks 3 --clusters $(CLUSTERS)
+# Tests on a cluster mostly wait, so several clusters run at once, beside the tests that compute.
 CLUSTERS ?= 2
-test-e2e test-bare test-drills test-released: SPREAD := --forks $(CLUSTERS)
-# The tests that need no cluster and run in CI.
-IN_CI  := --part quick --part medium
 
-# Runs the targets in $1, and ends with one line on the tests that they have skipped.
-WITH_SKIPS = skips=$$(mktemp); $(MAKE) --no-print-directory SKIPS="$(or $(SKIPS),$$skips)" $1; code=$$?; \
-	[ -n "$(SKIPS)" ] || $(BIN)/python -m tests.support.skips "$$skips"; rm -f "$$skips"; exit $$code
-
-# The tests on the cluster mostly wait. Meanwhile the static checks run, and then the quick tests.
 # pip keeps one core busy for a minute. So a new environment gets the tests' libraries on a second core.
 test: MORE_LIBRARIES := test-libraries
-test: $(READY) ## Run the static checks, the quick tests, and some on a real cluster
-	@echo "The static checks run (verify), and then the quick tests (test-quick). Tests on a cluster run beside them (test-core)."
-	@+$(call WITH_SKIPS,--jobs=2 verify core-in-background test-quick)
-
-# The report waits until the run ends, so that it stays in one piece. The progress goes to stderr.
-.PHONY: core-in-background
-core-in-background: $(TESTS)
-	@said=$$($(MAKE) --no-print-directory test-core); code=$$?; [ ! -t 1 ] || printf '\r\033[K'; \
-		printf 'On the cluster:%s\n' "$$said"; exit $$code
-
-# A test can hang where the usual timeout does not reach it. The fault handler then prints its stack and ends it.
-test-quick test-medium: test-%: $(TESTS)
-	@$(PYTEST) $(FOUR) --part $* -o faulthandler_timeout=600 -o faulthandler_exit_on_timeout=true
+test: $(TESTS) ## Run the quick tests, and some on a real cluster that loses its etcd leader
+	@$(PYTEST) --part quick --part core
 
 SINCE ?= HEAD
 test-changed: $(TESTS) ## Run the quick and medium tests that your changes reach; SINCE=main includes commits
 	@files=$$($(BIN)/python -m tests.support.changed "$(SINCE)") || exit; \
-	[ -z "$$files" ] || $(PYTEST) $(FOUR) $(IN_CI) $$files; code=$$?; \
+	[ -z "$$files" ] || $(PYTEST) --part quick --part medium $$files; code=$$?; \
 	if [ -z "$$files" ] || [ $$code = 5 ]; then echo "The changes reach no such test."; else exit $$code; fi
 
-test-core: $(TESTS)
-	@$(PYTEST) -m core tests/e2e
+# What `.ci/run` adds to `make test`.
+test-ci: $(TESTS)
+	@$(PYTEST) --part medium --part ci
 
-test-all: $(TESTS) ## Run `test`, then every part; `make test-PART` runs one (CONTRIBUTING.md)
-	@+$(call WITH_SKIPS,--jobs=1 --keep-going test $(PARTS))
-
-parts:
-	@echo $(PARTS)
+test-all: $(TESTS) $(DOCS) ## Run all tests, or resume an interrupted run; ONLY=tests/bare selects some
+	@$(PYTEST) $(ONLY)
 
 programs: $(TESTS) ## Fetch Go, client-go, Helm and the real daemons for tests and benchmarks
 	@$(AS_OWNER) $(BIN)/python -m tests.programs
 
-test-real test-e2e test-rootless test-bare test-unfriendly test-random test-labs labs bench robustness: programs
-# Beyond what `make test` uses, each part brings its own packages (tests/programs/system.py).
-test-e2e test-browser test-labs labs pictures: $(GROUP)manual
-test-browser test-browser-essential test-install pictures: $(GROUP)browser
-test-fresh: $(GROUP)fresh
-test-unfriendly: $(GROUP)locales
-test-real test-e2e test-machines test-bare test-released test-install test-unfriendly test-labs labs: $(GROUP)hosts
-
-test-slow: $(TESTS)
-	@$(PYTEST) $(TWO) --part slow
-
-test-real: $(TESTS)
-	@$(PYTEST) $(THREE) --part real
-
-# CI's selection from the part `browser`. These tests need no cluster.
-.PHONY: test-browser-essential
-test-browser-essential: $(TESTS)
-	@$(PYTEST) --part browser -m essential tests/webui tests/hardway/console
-
-test-random: $(TESTS)
-	@$(PYTEST) $(TWO) -m hypothesis --hypothesis-profile=random
+# Beyond what `make test` uses, each target brings its own packages (tests/programs/system.py).
+test-all labs bench robustness: programs
+test-all test-ci labs pictures: $(GROUP)manual
+test-all test-ci pictures: $(GROUP)browser
+test-all labs: $(GROUP)hosts
+test-all: $(GROUP)fresh $(GROUP)locales
 
 # It takes a core for more than an hour, so it is no part of `test-all`.
 GUEST ?= /var/tmp/hardway-guest
@@ -159,30 +114,6 @@ test-guest-arm64: ## Run a small cluster and its smoke test on an emulated arm64
 SEED ?= 1
 test-mutation: $(TESTS) ## Plant 200 small faults, and list those that the tests of CI miss
 	@$(AS_OWNER) $(BIN)/python -m tests.mutation --seed $(SEED)
-
-# The API's tests over a socket, in both versions of HTTP.
-test-http: $(TESTS)
-	@HARDWAY_HTTP=1.1 $(PYTEST) $(TWO) $(IN_CI) tests/apiserver
-	@HARDWAY_HTTP=2 $(PYTEST) $(TWO) $(IN_CI) tests/apiserver
-
-test-etcd: $(TESTS)
-	@$(PYTEST) --part etcd
-	@$(BIN)/python -m tests.apiserver.on_etcd $(LISTED) $(IN_CI) tests/apiserver
-
-test-labs: $(TESTS)
-	@$(MAKE) --no-print-directory --jobs=$(if $(filter 0 1,$(CLUSTERS)),1,2) lab-mistakes labs
-
-.PHONY: lab-mistakes
-lab-mistakes:
-	@$(PYTEST) --part labs
-
-$(PLAIN): test-%: $(TESTS)
-	@$(PYTEST) $(SPREAD) --part $*
-
-unit: $(TESTS) ## Run the tests that need no cluster
-	@$(MAKE) --no-print-directory --jobs=1 test-quick test-medium test-slow test-serial
-
-e2e: test-e2e ## Run the end-to-end tests on a cluster of their own
 
 SEEDS ?= 200
 simulate: $(CHECKS) ## Simulate 200 seeds of the whole cluster, and 10,000 of Raft alone

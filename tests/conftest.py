@@ -54,37 +54,22 @@ os.register_at_fork = forkhooks.without_tracing_hooks(os.register_at_fork)
 
 PARTS = {
     "medium": "needs no cluster, but seconds of CPU time for its file; CI runs it after `make test`",
-    "slow": "needs no cluster, and takes more than 2 s",
-    "real": "needs no cluster, but the real Kubernetes daemons, Go or Helm",
-    "serial": "needs no cluster, but the whole machine: it races daemons or compares the machine",
-    "e2e": "drives real clients against a cluster",
-    "chaos": "breaks a cluster",
-    "drills": "starts, repairs and resets every drill",
-    "rootless": "runs a cluster without root",
-    "embedded": "runs a cluster without containerd",
-    "world": "runs a cluster in a simulated outside world",
-    "machines": "runs a cluster on test machines, over ssh",
-    "bare": "follows the public guides on bare hosts",
-    "etcd": "runs a cluster on the real etcd",
-    "labs": "runs the commands of the labs",
-    "browser": "drives a real browser",
-    "install": "installs the wheel, the sdist and a git URL, and runs a cluster from each",
-    "fresh": "follows the README on newly built Debian systems, as a user with sudo",
-    "unfriendly": "follows the manual on a machine with a proxy, another locale and other clusters",
-    "released": "checks today's code against released versions",
+    "slow": "needs no cluster, but more than 2 s, a browser, or a program of `make programs`",
+    "cluster": "starts a cluster or hosts, and then mostly waits",
+    "serial": "needs the whole machine: it races daemons or compares the machine",
 }
-"""`make test-NAME` runs a part. A test is in the part of its nearest mark, and without one it is `quick`.
-
-A quick, medium or slow test that needs a program of `make programs` is in the part `real`.
-"""
-WITHOUT_A_CLUSTER = {"quick", "medium", "slow"}
+"""A test is in the part of its nearest mark, and without one it is `quick`."""
+SELECTIONS = {
+    "core": "a test with a cluster that `make test` runs",
+    "ci": "a slow test, or one with a cluster, that `.ci/run` runs",
+}
 FOLDERS = {
-    "unfriendly": ("root", "kubectl", "curl", "locale-gen"),
-    "e2e": ("root", "kubectl"),
-    "real": (),
-    "released": ("git-history",),
+    "unfriendly": ("cluster", "root", "kubectl", "curl", "locale-gen"),
+    "e2e": ("cluster", "root", "kubectl"),
+    "real": ("slow",),
+    "released": ("cluster", "git-history"),
 }
-"""The folders that are a part, and what all their tests need."""
+"""The part of the tests in these folders, and then what they all need."""
 MIXED_FOLDERS = ("real/control/", "real/parity/", "real/slips/")
 """These comparisons also run without the real daemons, so only the marks of a test say its part."""
 
@@ -99,17 +84,15 @@ settings.load_profile("fixed")
 def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
     for plugin in (forks, progress, tempfolders):
         pluginmanager.register(plugin)
-    parser.addoption("--part", action="append", choices=["quick", *PARTS], help="run only these parts")
+    parser.addoption("--part", action="append", choices=["quick", *PARTS, *SELECTIONS], help="run only these")
     parser.addoption("--skips", type=Path, help="append the reason for each skipped test to this file")
 
 
 def pytest_configure(config: pytest.Config) -> None:
     if config.pluginmanager.has_plugin("cacheprovider"):
         config.pluginmanager.register(durations.Recorder())
-    for name, meaning in PARTS.items():
+    for name, meaning in (PARTS | SELECTIONS).items():
         config.addinivalue_line("markers", f"{name}: {meaning}")
-    config.addinivalue_line("markers", "core: a test with a cluster that `make test` runs, too")
-    config.addinivalue_line("markers", "essential: a test in a browser that CI runs, too")
     config.addinivalue_line("markers", "own_cluster: the file breaks its cluster, so it gets a new one")
     config.addinivalue_line("markers", "needs(*names): what it needs of the machine (tests/support/needs.py)")
 
@@ -123,11 +106,11 @@ def pytest_runtestloop(session: pytest.Session) -> Generator[None, object, objec
         return (yield)
 
 
-def part_by_folder(file: Path) -> str | None:
-    """The part that the tests of a file are in because of its place."""
+def marks_by_folder(file: Path) -> tuple[str, ...]:
+    """The part that the tests of a file are in because of its place, and then their needs."""
     path = str(file).removeprefix(f"{needs.ROOT}/tests/")
     folder = path.partition("/")[0]
-    return folder if folder in FOLDERS and not path.startswith(MIXED_FOLDERS) else None
+    return () if path.startswith(MIXED_FOLDERS) else FOLDERS.get(folder, ())
 
 
 def needs_of(item: pytest.Item) -> list[str]:
@@ -135,14 +118,20 @@ def needs_of(item: pytest.Item) -> list[str]:
 
 
 def part_of(item: pytest.Item) -> str:
-    default = part_by_folder(item.path) or "quick"
+    default, *_ = (*marks_by_folder(item.path), "quick")
     part = next((mark.name for mark in item.iter_markers() if mark.name in PARTS), default)
-    return "real" if part in WITHOUT_A_CLUSTER and needs.FETCHED.intersection(needs_of(item)) else part
+    return "slow" if part in {"quick", "medium"} and needs.FETCHED.intersection(needs_of(item)) else part
+
+
+def _is_in(item: pytest.Item, parts: list[str]) -> bool:
+    return part_of(item) in parts or any(
+        mark.name in SELECTIONS.keys() & parts for mark in item.iter_markers()
+    )
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """A folder that is a part has no quick or medium test, so their runs need not import it."""
-    is_part = collection_path.suffix == ".py" and part_by_folder(collection_path) is not None
+    is_part = collection_path.suffix == ".py" and marks_by_folder(collection_path)
     parts = config.getoption("part")
     if is_part and parts and set(parts) <= {"quick", "medium"}:
         return True
@@ -150,9 +139,9 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    if folder := part_by_folder(item.path):
+    if marks := marks_by_folder(item.path):
         item.add_marker(part_of(item))
-        item.add_marker(pytest.mark.needs(*FOLDERS[folder]))
+        item.add_marker(pytest.mark.needs(*marks[1:]))
         if item.get_closest_marker("timeout") is None:
             item.add_marker(pytest.mark.timeout(900))
 
@@ -160,8 +149,9 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     if parts := config.getoption("part"):
-        config.hook.pytest_deselected(items=[item for item in items if part_of(item) not in parts])
-        items[:] = [item for item in items if part_of(item) in parts]
+        wanted = {item for item in items if _is_in(item, parts)}
+        config.hook.pytest_deselected(items=[item for item in items if item not in wanted])
+        items[:] = [item for item in items if item in wanted]
 
 
 @pytest.hookimpl(wrapper=True)

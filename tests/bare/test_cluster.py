@@ -24,7 +24,7 @@ from tests.hardway.drills.sample_solutions import SOLUTIONS, Solution, assert_ve
 from tests.support import pages
 
 pytestmark = [
-    pytest.mark.bare,
+    pytest.mark.cluster,
     pytest.mark.needs("root", "kubeadm", "kubectl>=1.25", "etcdctl"),
     pytest.mark.timeout(1800),
 ]

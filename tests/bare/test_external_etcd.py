@@ -10,7 +10,7 @@ import pytest
 from tests.bare.hosts import Hosts, raised
 
 pytestmark = [
-    pytest.mark.bare,
+    pytest.mark.cluster,
     pytest.mark.needs("root", "kubeadm", "kubectl>=1.25", "etcdctl"),
     pytest.mark.timeout(1800),
 ]

@@ -10,7 +10,7 @@ from tests.bare import mistakes
 from tests.bare.hosts import raised
 from tests.programs.identity import shell_test
 
-pytestmark = [pytest.mark.bare, pytest.mark.needs("root", "kubectl", "etcdctl"), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.cluster, pytest.mark.needs("root", "kubectl", "etcdctl"), pytest.mark.timeout(1800)]
 
 CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 NODE = ("kubelet", "kube-proxy")

@@ -16,7 +16,7 @@ from tests.bare.hosts import Hosts, raised
 from tests.support import pages
 
 pytestmark = [
-    pytest.mark.bare,
+    pytest.mark.cluster,
     pytest.mark.needs("root", "kubeadm", "kubectl>=1.25", "apt-get"),
     pytest.mark.timeout(1800),
 ]

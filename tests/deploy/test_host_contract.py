@@ -27,8 +27,8 @@ pytestmark = pytest.mark.timeout(TIMEOUT)
 IN_CI = [pytest.mark.medium, pytest.mark.needs("root", "ip", "nsenter")]
 MARKS = {
     "fake": [],
-    "real-machine": [pytest.mark.machines, pytest.mark.needs("root", "systemd", tree.SSHD, "ssh")],
-    "real-bare": [pytest.mark.bare, pytest.mark.needs("root")],
+    "real-machine": [pytest.mark.cluster, pytest.mark.needs("root", "systemd", tree.SSHD, "ssh")],
+    "real-bare": [pytest.mark.cluster, pytest.mark.needs("root")],
 }
 DEADLINE = 60
 

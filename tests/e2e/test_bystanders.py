@@ -63,7 +63,7 @@ class Witness:
             yield f"{culprit} changed {key}: {before.get(key)!r:.100} -> {self.seen.get(key)!r:.100}"
 
 
-@pytest.fixture(scope="module", params=["root", pytest.param("user", marks=pytest.mark.rootless)])
+@pytest.fixture(scope="module", params=["root", "user"])
 def witness(request: pytest.FixtureRequest) -> Iterator[Witness]:
     with built(as_root=request.param == "root") as scene:
         seen = observe(scene)

@@ -25,7 +25,7 @@ from hardway.chaos.faults import disks
 from tests.e2e.cluster import Cluster, eventually, run
 from tests.support import pages
 
-pytestmark = [pytest.mark.chaos, pytest.mark.own_cluster]
+pytestmark = pytest.mark.own_cluster
 CONTROLLERS = [f"controller-{number}" for number in range(3)]
 STALE = """\
 name: stale

@@ -17,7 +17,7 @@ from tests.e2e.cluster import Cluster, eventually, run
 from tests.hardway.application import flaws
 from tests.hardway.application.samples import CURED, RACES, SOUND, UNSOUND, Sample, findings_of, text_of
 
-pytestmark = [pytest.mark.chaos, pytest.mark.own_cluster, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.own_cluster, pytest.mark.timeout(1200)]
 
 
 def command(cluster: Cluster, folder: Path, manifests: str, *options: str) -> list[str]:

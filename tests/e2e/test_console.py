@@ -15,7 +15,7 @@ from tests.hardway.console import contrast
 from tests.hardway.console.webdriver import ENTER, TAB, Browser, chromium
 from tests.webui.driving import Page
 
-pytestmark = [pytest.mark.browser, pytest.mark.needs("chromedriver"), pytest.mark.own_cluster]
+pytestmark = [pytest.mark.needs("chromedriver"), pytest.mark.own_cluster]
 LEADER, OFFERED = '[data-role="leader"]', "#target option:enabled"
 HOST, MEMBER = "controller-1", "controller-1/etcdlite"
 FROM_AN_OUTDATED_TAB = """

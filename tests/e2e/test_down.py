@@ -184,7 +184,7 @@ def test_pods_get_their_time_and_their_interrupted_work_runs_again(tmp_path: Pat
 
 @pytest.mark.parametrize(
     "rootless",
-    [pytest.param(False, marks=pytest.mark.embedded), pytest.param(True, marks=pytest.mark.rootless)],
+    [False, True],
 )
 def test_the_same_holds_for_the_embedded_runtime(rootless: bool) -> None:
     with small_cluster("grace", rootless=rootless) as (cluster, _):

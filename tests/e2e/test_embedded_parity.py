@@ -8,7 +8,7 @@ from tests.e2e import parity
 from tests.e2e.cluster import SMALL, Cluster
 from tests.real.parity import tables
 
-pytestmark = [pytest.mark.embedded, pytest.mark.own_cluster(hosts=SMALL, runtime="embedded")]
+pytestmark = pytest.mark.own_cluster(hosts=SMALL, runtime="embedded")
 
 SCENARIOS = tables.on_embedded(tables.scenarios())
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.e2e.cluster import Cluster
 
-pytestmark = [pytest.mark.chaos, pytest.mark.core]
+pytestmark = pytest.mark.core
 
 
 def test_the_leader_of_etcd_is_killed_under_load(cluster: Cluster) -> None:

@@ -18,7 +18,7 @@ from hardway.chaos.faults.linux import network
 from tests.e2e.cluster import Cluster, eventually
 
 CONTROLLERS = ("controller-0", "controller-1", "controller-2")
-pytestmark = [pytest.mark.chaos, pytest.mark.own_cluster(hosts=(*CONTROLLERS, "worker-0", "balancer"))]
+pytestmark = pytest.mark.own_cluster(hosts=(*CONTROLLERS, "worker-0", "balancer"))
 TARGET, WITNESS = "controller-1", "controller-0"
 # The default quota would make a restart take minutes, and an etcd member connects only to its peers.
 PARAMETERS: dict[str, dict[str, Any]] = {"starve": {"percent": 150}, "stall": {"port": 2380}}

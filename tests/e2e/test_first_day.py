@@ -149,7 +149,6 @@ def go_on_tomorrow(machine: Machine) -> Session:
     return terminal
 
 
-@pytest.mark.install
 @pytest.mark.needs("root")
 def test_the_machine_keeps_its_sockets_when_a_cluster_outside_goes_down(tmp_path: Path) -> None:
     machine = Machine(tmp_path, tmp_path)
@@ -162,7 +161,6 @@ def test_the_machine_keeps_its_sockets_when_a_cluster_outside_goes_down(tmp_path
         machine.power_off()
 
 
-@pytest.mark.install
 @pytest.mark.timeout(3600)
 @pytest.mark.needs("root", "git", "make", "apt", "openssl")
 def test_the_first_day(machine: Machine) -> None:

@@ -39,7 +39,7 @@ def run_pod(cluster: Cluster) -> list[str]:
 
 @pytest.mark.parametrize(
     "rootless",
-    [pytest.param(False, marks=pytest.mark.embedded), pytest.param(True, marks=pytest.mark.rootless)],
+    [False, True],
 )
 def test_the_files_stay_and_the_mount_options_count(rootless: bool) -> None:
     with small_cluster("binds", rootless=rootless) as (cluster, _):

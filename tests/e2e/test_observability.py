@@ -18,7 +18,6 @@ from tests.e2e.cluster import Cluster
 from tests.hardway.console.webdriver import chromium
 
 pytestmark = [
-    pytest.mark.browser,
     pytest.mark.needs("chromedriver"),
     pytest.mark.own_cluster(hosts=("controller-0", "worker-0", "balancer"), tracing=True),
 ]

@@ -75,7 +75,6 @@ def test_block(cluster: Cluster, tmp_path: Path, name: str) -> None:
     assert done.returncode == 0, f"{done.stdout}\n{done.stderr}"
 
 
-@pytest.mark.etcd
 @pytest.mark.needs("etcd")
 def test_a_cluster_of_its_own_on_the_real_etcd(tmp_path: Path) -> None:
     """As written, except for the state directory and the outside port."""

@@ -115,7 +115,6 @@ def test_static_pods() -> None:
         check_killed_debugger_gives_the_work_back(bench)
 
 
-@pytest.mark.rootless
 def test_without_root() -> None:
     with workbench.running(controllers=1, workers=1, rootless=True) as bench:
         check_addon_gets_the_edit(bench, "an edit")

@@ -37,7 +37,7 @@ def seen_inside(cluster: Cluster) -> list[str]:
 
 @pytest.mark.parametrize(
     "rootless",
-    [pytest.param(False, marks=pytest.mark.embedded), pytest.param(True, marks=pytest.mark.rootless)],
+    [False, True],
 )
 def test_secrets_stay_in_memory(rootless: bool) -> None:
     word = secrets.token_hex(12)

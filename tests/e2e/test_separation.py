@@ -130,9 +130,7 @@ def searcher(name: str, capabilities: list[str]) -> str:
     return json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec})
 
 
-@pytest.mark.parametrize(
-    "site", ["root", "sudo", pytest.param("user", marks=pytest.mark.rootless)], indirect=True
-)
+@pytest.mark.parametrize("site", ["root", "sudo", "user"], indirect=True)
 def test_a_root_pod_finds_only_the_marked_file_that_the_topology_shares(site: Site) -> None:
     assert len(PLACES) >= 10
     site.sh(PUT, "sh", *IN_STATE)

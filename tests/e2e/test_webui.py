@@ -14,7 +14,7 @@ from tests.hardway.console.webdriver import ENTER, chromium
 from tests.webui.driving import CONTROL, F6, INSERT, SHIFT, Page, relay
 from tests.webui.gate import Gate
 
-pytestmark = [pytest.mark.browser, pytest.mark.needs("chromedriver")]
+pytestmark = pytest.mark.needs("chromedriver")
 NAMESPACE = "webui"
 SCREEN = ".xterm-rows"
 

@@ -7,8 +7,6 @@ from __future__ import annotations
 
 import urllib.request
 
-import pytest
-
 from tests.e2e import applications
 from tests.e2e.cluster import Cluster, eventually
 from tests.e2e.smallcluster import small_cluster
@@ -72,7 +70,6 @@ def serve_an_ingress(cluster: Cluster) -> None:
     eventually("a pod reaches it", lambda: cluster.kubectl("exec", "site", "--", *fetch) == "hello\n")
 
 
-@pytest.mark.embedded
 def test_without_containerd() -> None:
     """containerd and the CNI plugins are missing, so `auto` selects the embedded runtime."""
     with small_cluster("bare", rootless=False) as (cluster, said):
@@ -84,7 +81,6 @@ def test_without_containerd() -> None:
         serve_an_ingress(cluster)
 
 
-@pytest.mark.rootless
 def test_without_root() -> None:
     """The user has only a number: no name, no home, no ranges in /etc/subuid."""
     with small_cluster("user", rootless=True) as (cluster, said):

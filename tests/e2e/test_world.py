@@ -29,7 +29,7 @@ from tests.support import elsewhere, pages
 from tests.support.polling import poll
 from tests.support.world import DNS, LINK_LOCAL, MACHINE, World, world
 
-pytestmark = [pytest.mark.world, pytest.mark.needs("slirp4netns", "tun")]
+pytestmark = pytest.mark.needs("slirp4netns", "tun")
 PAGES = [
     Path(__file__).parents[2] / f"docs/{name}.md" for name in ("applications", "addons", "workers", "images")
 ]

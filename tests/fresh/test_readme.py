@@ -40,7 +40,7 @@ cd && rm -rf hardway
 """
 
 pytestmark = [
-    pytest.mark.fresh,
+    pytest.mark.cluster,
     pytest.mark.needs("root", "tun", "apt", "git", "mmdebstrap", "slirp4netns"),
     pytest.mark.timeout(2 * BLOCK_TIMEOUT),
 ]

@@ -29,7 +29,7 @@ from tests.support import elsewhere
 from tests.support.ports import free_port
 from tests.webui.driving import Page
 
-pytestmark = [pytest.mark.install, pytest.mark.timeout(1800), pytest.mark.needs("root", "git", "apt")]
+pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1800), pytest.mark.needs("root", "git", "apt")]
 
 
 @pytest.fixture(scope="module")

@@ -60,7 +60,7 @@ def test_only_the_class_nginx_has_the_limits(served: Served) -> None:
     assert statuses(served.ports[80]) == dict.fromkeys(REQUESTS, 200)
 
 
-@pytest.mark.real
+@pytest.mark.slow
 @pytest.mark.needs("nginx")
 def test_the_real_nginx_has_the_same_limits(served: Served) -> None:
     with realnginx.running([web(configuration_snippet="proxy_buffer_size 4k;")], served.apps) as port:

@@ -18,7 +18,7 @@ from controllers.ingress.model import Upstream
 from tests.ingress import make, realnginx
 from tests.ingress.running import Served
 
-pytestmark = [pytest.mark.real, pytest.mark.needs("nginx")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("nginx")]
 
 SEEDS, SETS_FOR_A_SEED, REQUESTS_FOR_A_SET = 6, 10, 100
 PLAIN = (

@@ -33,7 +33,7 @@ def check(daemon: containerd.Containerd, folder: Path, sub_path: str, expected: 
 @pytest.mark.parametrize("snapshotter", ["overlayfs", "native"])
 @pytest.mark.parametrize(
     "version",
-    [pytest.param("installed", marks=pytest.mark.medium), pytest.param("2", marks=pytest.mark.real)],
+    [pytest.param("installed", marks=pytest.mark.medium), pytest.param("2", marks=pytest.mark.slow)],
 )
 def test_an_image_is_a_volume_of_a_real_container(
     version: str, snapshotter: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -44,7 +44,7 @@ def test_an_image_is_a_volume_of_a_real_container(
         check(daemon, tmp_path, "bin", ["read", "read-only", "refused", "nothing left"])
 
 
-@pytest.mark.real
+@pytest.mark.slow
 def test_a_whole_image_is_a_volume_wherever_the_snapshotter_keeps_its_files(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -16,7 +16,7 @@ from tests.machines.page import TOPOLOGY
 from tests.machines.world import World, machines
 
 pytestmark = [
-    pytest.mark.machines,
+    pytest.mark.cluster,
     pytest.mark.timeout(1800),
     pytest.mark.needs("root", "systemd", tree.SSHD, "ssh", "containerd"),
 ]

@@ -21,7 +21,7 @@ from tests.machines.world import World, machines
 from tests.support.polling import poll
 
 pytestmark = [
-    pytest.mark.machines,
+    pytest.mark.cluster,
     pytest.mark.timeout(900),
     pytest.mark.needs("root", "systemd", tree.SSHD, "ssh", "nft"),
 ]

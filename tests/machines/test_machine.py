@@ -13,7 +13,7 @@ from tests.machines import supervisor, tree, world
 from tests.machines.world import machines
 
 pytestmark = [
-    pytest.mark.machines,
+    pytest.mark.cluster,
     pytest.mark.timeout(900),
     pytest.mark.needs("root"),
     pytest.mark.needs("systemd", tree.SSHD, "ssh"),

@@ -17,7 +17,7 @@ from tests.machines.proof import APPLICATION
 from tests.machines.world import World, machines
 
 pytestmark = [
-    pytest.mark.machines,
+    pytest.mark.cluster,
     pytest.mark.timeout(1800),
     pytest.mark.needs("root"),
     pytest.mark.needs("systemd", tree.SSHD, "ssh"),

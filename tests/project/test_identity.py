@@ -36,7 +36,7 @@ def test_a_real_program_does_not_pass_for_another(tmp_path: Path) -> None:
         assert not passes_in_a_shell("kubelet", member.process.pid)
 
 
-@pytest.mark.real
+@pytest.mark.slow
 @pytest.mark.parametrize("name", sorted(identity.GO_PACKAGES.keys() - {"etcdutl"}))
 def test_each_real_program_is_recognized(name: str) -> None:
     require(name)

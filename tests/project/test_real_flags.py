@@ -20,7 +20,7 @@ from kubeproxy import config as proxy_file
 from kubeproxy import options as proxy
 from scheduler import app as scheduler
 
-pytestmark = pytest.mark.real
+pytestmark = pytest.mark.slow
 
 OURS: dict[str, Callable[[], Flags]] = {
     "etcd": etcdlite.declare_flags,

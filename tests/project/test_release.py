@@ -11,7 +11,6 @@ from packaging.specifiers import SpecifierSet
 
 import environment
 from componentbase.version import VERSION
-from tests.conftest import PARTS
 from tests.support.needs import ROOT
 
 
@@ -20,17 +19,11 @@ def test_the_changelog_has_this_version_first() -> None:
 
 
 @pytest.mark.needs("make")
-def test_the_scheduled_workflow_gets_every_part() -> None:
-    listed = subprocess.check_output(["make", "--silent", "parts"], cwd=ROOT, text=True).split()
-    assert [part for part in PARTS if f"test-{part}" not in listed] == []
-
-
-@pytest.mark.needs("make")
-@pytest.mark.parametrize("target", ["test", "unit", "test-all"])
+@pytest.mark.parametrize("target", ["test", "test-ci", "test-all"])
 def test_a_dry_run_of_make_only_prints_its_tests(target: str) -> None:
     command = ["make", "--dry-run", target, "PYTEST=false"]
     printed = subprocess.check_output(command, cwd=ROOT, text=True, timeout=60)
-    assert re.search("^false .*--part quick", printed, re.MULTILINE)
+    assert re.search("^false", printed, re.MULTILINE)
 
 
 def test_the_package_and_the_workflows_name_the_python_of_the_checkout() -> None:

@@ -14,7 +14,7 @@ from tests.apiserver.admission.optionalplugins import FLOOD, STEPS, configured
 from tests.real import servers
 from tests.real.access.client import Client, User, wait_for
 
-pytestmark = [pytest.mark.real, pytest.mark.needs("kube-apiserver")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("kube-apiserver")]
 
 
 def test_the_outcomes_are_those_of_kube_apiserver(tmp_path: Path) -> None:

@@ -13,7 +13,7 @@ from apimachinery.objects import Object
 from tests.real.crds import cases, compare
 from tests.real.crds.examples import EXAMPLES
 
-pytestmark = [pytest.mark.real, pytest.mark.needs("etcd", "kube-apiserver")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("etcd", "kube-apiserver")]
 
 KNOWN = yaml.safe_load((Path(__file__).parent / "crds/known.yaml").read_text())
 

@@ -11,7 +11,7 @@ from tests.apiserver.kinds.devicesteps import STEPS
 from tests.real import servers
 from tests.real.access.client import Client
 
-pytestmark = [pytest.mark.real, pytest.mark.needs("kube-apiserver")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("kube-apiserver")]
 GATES = "--feature-gates=DRADeviceTaints=true,DRAPartitionableDevices=true"  # off in 1.34, on in 1.36
 
 

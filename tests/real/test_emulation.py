@@ -18,7 +18,7 @@ from tests.apiserver.devserver import Running
 from tests.apiserver.gatedsteps import observe_gates
 from tests.real import servers
 
-pytestmark = [pytest.mark.real, pytest.mark.needs("kube-apiserver"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("kube-apiserver"), pytest.mark.timeout(300)]
 
 ON_IN_1_34 = (
     "APIResponseCompression",

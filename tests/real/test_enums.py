@@ -13,7 +13,7 @@ from apimachinery.schema import enums
 from kubeclient.rest import RestClient
 from tests.real import servers
 
-pytestmark = [pytest.mark.real, pytest.mark.needs("etcd", "kube-apiserver")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("etcd", "kube-apiserver")]
 
 
 async def definitions(kubeconfig: Path) -> dict[str, Any]:

@@ -15,7 +15,7 @@ from tests.real import servers
 from tests.real.access.client import wait_for
 from tests.support.ports import free_port
 
-pytestmark = [pytest.mark.real, pytest.mark.needs("kube-apiserver"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("kube-apiserver"), pytest.mark.timeout(300)]
 
 # Neither server makes requests of its own for this resource.
 RESOURCE = "poddisruptionbudgets"

@@ -12,7 +12,7 @@ from kubeclient.resources import CONFIGMAPS
 from kubeclient.rest import RestClient
 from tests.real import servers
 
-pytestmark = [pytest.mark.real, pytest.mark.needs("etcd", "kube-apiserver")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("etcd", "kube-apiserver")]
 NAMES = ["a", "b", "c"]
 
 

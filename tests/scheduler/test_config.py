@@ -113,7 +113,7 @@ def summary(config: Configuration) -> object:
     return checks, [(plugin.name, weight) for plugin, weight in profile.scores], config.backoff
 
 
-@pytest.mark.real
+@pytest.mark.slow
 @pytest.mark.needs("kube-scheduler")
 def test_the_configuration_that_kube_scheduler_writes_is_our_default(tmp_path: Path) -> None:
     flags = ["--master=http://127.0.0.1:1", "--secure-port=0", f"--write-config-to={tmp_path / 'config'}"]

@@ -22,7 +22,7 @@ from tests.support.ports import free_port
 PROGRAMS = [
     pytest.param([sys.executable, "-m", "scheduler"], id="ours", marks=pytest.mark.slow),
     pytest.param(
-        ["kube-scheduler"], id="real", marks=[pytest.mark.real, pytest.mark.needs("kube-scheduler")]
+        ["kube-scheduler"], id="real", marks=[pytest.mark.slow, pytest.mark.needs("kube-scheduler")]
     ),
 ]
 # A series is its name, and the values of its labels in the order of their names.

@@ -58,6 +58,9 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--forks", type=int, default=0, help="run the files of tests in this many processes")
+    parser.addoption(
+        "--clusters", type=int, default=0, help="how many more processes run tests with a cluster"
+    )
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -10,7 +10,7 @@ from tests.webui.driving import ESCAPE, Page
 from tests.webui.gate import Gate
 from tests.webui.objects import kubectl, made, pod, pod_spec, running_pods, workload
 
-pytestmark = [pytest.mark.browser, pytest.mark.needs("chromedriver", "kubectl"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("chromedriver", "kubectl"), pytest.mark.timeout(300)]
 
 
 def new_node(namespace: Namespace) -> tuple[str, dict[str, object]]:
@@ -23,7 +23,7 @@ def new_node(namespace: Namespace) -> tuple[str, dict[str, object]]:
     return node["metadata"]["name"], {**placement}
 
 
-@pytest.mark.essential
+@pytest.mark.ci
 def test_a_drain_tries_again_and_waits_until_the_pods_are_gone(page: Page, namespace: Namespace) -> None:
     node, placement = new_node(namespace)
     namespace.apply(workload(spec={"replicas": 2}, of_pod=placement, stop_seconds="2"))

@@ -11,7 +11,7 @@ from tests.hardway.console import contrast
 from tests.webui.driving import Page
 from tests.webui.objects import pod, workload
 
-pytestmark = [pytest.mark.browser, pytest.mark.needs("chromedriver"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("chromedriver"), pytest.mark.timeout(300)]
 
 
 def views(page: Page, namespace: Namespace) -> Iterator[str]:

@@ -14,7 +14,7 @@ from hardway.why.terminal import Reader
 from tests.webui.driving import Page
 from tests.webui.objects import IMAGE, made, pod, running_pods, service, workload
 
-pytestmark = [pytest.mark.browser, pytest.mark.needs("chromedriver", "kubectl"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("chromedriver", "kubectl"), pytest.mark.timeout(300)]
 FAULTS = "[aria-label='Table: Faults'] tbody tr"
 
 
@@ -23,7 +23,7 @@ def forbid_pods(namespace: Namespace) -> None:
     namespace.wait_for(quota, lambda found: found.get("status", {}).get("used"))
 
 
-@pytest.mark.essential
+@pytest.mark.ci
 def test_a_user_finds_out_why_a_pod_does_not_start_and_repairs_it(page: Page, namespace: Namespace) -> None:
     error = f"{'the runtime says much, ' * 9}{IMAGE}: not found"
     namespace.apply([workload(spec={"replicas": 2}, pull=error), service("shop", app="shop")])

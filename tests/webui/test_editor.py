@@ -14,7 +14,7 @@ from tests.webui.driving import CONTROL, Page
 from tests.webui.gate import Gate
 from tests.webui.objects import IMAGE, Object, kubectl, made, pod_spec, simulated, workload
 
-pytestmark = [pytest.mark.browser, pytest.mark.needs("chromedriver", "kubectl"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("chromedriver", "kubectl"), pytest.mark.timeout(300)]
 Fields = dict[str, str | None]
 LETTERS = {letter: f"old-{letter}" for letter in "abcdef"}
 RECORD_PATCH = """
@@ -46,7 +46,7 @@ def edit_shop(page: Page, namespace: Namespace) -> None:
     page.open(f"#/object/deployments.apps/{namespace.name}/shop?tab=yaml")
 
 
-@pytest.mark.essential
+@pytest.mark.ci
 @pytest.mark.parametrize(("side", "value"), [("mine", "my-a"), ("theirs", "their-a")])
 def test_resolving_a_conflict_keeps_all_other_changes_of_both_sides(
     page: Page, namespace: Namespace, side: str, value: str
@@ -129,7 +129,7 @@ def test_undo_never_reverts_the_changes_of_others(page: Page, namespace: Namespa
     assert letters(namespace) == LETTERS | {"a": "my-a", "d": "their-d"}
 
 
-@pytest.mark.essential
+@pytest.mark.ci
 def test_neighbouring_fields_do_not_conflict_and_only_the_changed_one_is_sent(
     page: Page, namespace: Namespace
 ) -> None:
@@ -295,7 +295,7 @@ def interleave(page: Page, namespace: Namespace, chance: random.Random, base: Fi
     return theirs | {field: mine[field] for field in changed if side == "mine" or field not in contested}
 
 
-@pytest.mark.parametrize("seed", [pytest.param(0, marks=pytest.mark.essential), *range(1, 5)])
+@pytest.mark.parametrize("seed", [pytest.param(0, marks=pytest.mark.ci), *range(1, 5)])
 def test_no_change_is_lost_when_edits_interleave_with_kubectl(
     page: Page, namespace: Namespace, seed: int
 ) -> None:

@@ -25,7 +25,7 @@ from tests.webui.objects import (
     workload,
 )
 
-pytestmark = [pytest.mark.browser, pytest.mark.needs("chromedriver", "kubectl"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("chromedriver", "kubectl"), pytest.mark.timeout(300)]
 # What differs between two equal objects in two namespaces.
 OWN_FIELDS = {
     "uid",
@@ -162,7 +162,7 @@ MANIFESTS = {
 
 
 @pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=[pytest.mark.essential] * (name == "a List")) for name in MANIFESTS]
+    "name", [pytest.param(name, marks=[pytest.mark.ci] * (name == "a List")) for name in MANIFESTS]
 )
 def test_create(page: Page, namespace: Namespace, twin: Namespace, name: str) -> None:
     text, count, is_valid = MANIFESTS[name]
@@ -278,10 +278,7 @@ ACTIONS = {
 
 @pytest.mark.parametrize(
     "name",
-    [
-        pytest.param(name, marks=[pytest.mark.essential] * name.endswith(("Deployment", "back")))
-        for name in ACTIONS
-    ],
+    [pytest.param(name, marks=[pytest.mark.ci] * name.endswith(("Deployment", "back"))) for name in ACTIONS],
 )
 def test_an_action(page: Page, namespace: Namespace, twin: Namespace, name: str) -> None:
     action = ACTIONS[name]

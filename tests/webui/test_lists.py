@@ -11,7 +11,7 @@ from tests.hardway.console.webdriver import ENTER
 from tests.webui.driving import DOWN, Page
 from tests.webui.objects import kubectl, made
 
-pytestmark = [pytest.mark.browser, pytest.mark.needs("chromedriver", "kubectl"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("chromedriver", "kubectl"), pytest.mark.timeout(300)]
 LABELS = {
     "a": {"grp": "g3", "tier": "a"},
     "b": {"grp": "g3", "tier": "b"},
@@ -32,7 +32,7 @@ SELECTORS = [
 ]
 
 
-@pytest.mark.essential
+@pytest.mark.ci
 def test_the_filter_accepts_the_selectors_of_kubectl_and_words(page: Page, namespace: Namespace) -> None:
     namespace.apply([made("Secret", name, metadata={"labels": labels}) for name, labels in LABELS.items()])
     page.open(f"#/list/secrets?ns={namespace.name}")

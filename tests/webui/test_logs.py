@@ -12,14 +12,14 @@ from tests.webui.driving import Page
 from tests.webui.gate import Gate
 from tests.webui.objects import kubectl, pod, running_pods, workload
 
-pytestmark = [pytest.mark.browser, pytest.mark.needs("chromedriver", "kubectl"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("chromedriver", "kubectl"), pytest.mark.timeout(300)]
 
 
 def shows_log(page: Page, text: str) -> None:
     page.until(f"the log {text[:100]!r}", lambda: page.document() == text)
 
 
-@pytest.mark.essential
+@pytest.mark.ci
 def test_the_whole_log_is_shown_searched_and_saved(page: Page, namespace: Namespace) -> None:
     text = ".\n" * 99 + "an ERROR <b>early</b>\n" + ".\n" * 49_899 + "the end\n"
     namespace.create(pod("web", logs=text))
@@ -97,7 +97,7 @@ def test_a_log_that_its_node_does_not_serve_is_a_failure(page: Page, namespace: 
     page.shows("Could not load the log of web/web", "absent", within=".failed")
 
 
-@pytest.mark.essential
+@pytest.mark.ci
 def test_the_terminal_shows_colours_and_splits_its_command_like_a_shell(
     page: Page, namespace: Namespace
 ) -> None:

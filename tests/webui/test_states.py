@@ -12,10 +12,10 @@ from tests.webui.driving import Page, relay
 from tests.webui.gate import Gate
 from tests.webui.objects import as_user, kubectl, made, pod, running_pods, service, workload
 
-pytestmark = [pytest.mark.browser, pytest.mark.needs("chromedriver", "kubectl"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("chromedriver", "kubectl"), pytest.mark.timeout(300)]
 
 
-@pytest.mark.essential
+@pytest.mark.ci
 def test_the_page_starts_while_the_api_is_down_and_follows_it_through_an_outage(
     page: Page, namespace: Namespace, gate: Gate
 ) -> None:
@@ -46,7 +46,7 @@ def test_an_api_that_hangs_is_noticed(page: Page, namespace: Namespace, gate: Ga
     page.lists(".outdated", [])
 
 
-@pytest.mark.essential
+@pytest.mark.ci
 def test_a_user_with_few_rights_starts_in_the_own_namespace_and_sees_what_is_forbidden(
     page: Page, namespace: Namespace
 ) -> None:
@@ -114,7 +114,7 @@ def test_the_owners_of_an_object_follow_its_changes(page: Page, namespace: Names
     page.lacks("keeper")
 
 
-@pytest.mark.essential
+@pytest.mark.ci
 def test_all_parts_of_an_object_follow_its_changes(page: Page, namespace: Namespace) -> None:
     namespace.apply([workload(), service("shop", app="shpo")])
     [first] = running_pods(namespace)

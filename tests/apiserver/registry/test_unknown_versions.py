@@ -194,7 +194,7 @@ def test_our_server() -> None:
     run(check)
 
 
-@pytest.mark.real
+@pytest.mark.slow
 @pytest.mark.needs("etcd", "kube-apiserver")
 def test_the_real_server(tmp_path: Path) -> None:
     async def check(server: Running) -> None:

@@ -43,7 +43,7 @@ def go_port(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
         yield int(process.stdout.readline())
 
 
-@pytest.mark.real
+@pytest.mark.slow
 @pytest.mark.needs("go")
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("rule", RULES, ids=lambda rule: rule.name)

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.parametrize(
     "kind",
     [
         pytest.param("etcdlite", marks=pytest.mark.medium),
-        pytest.param("etcd", marks=[pytest.mark.real, pytest.mark.needs("etcd>=3.5")]),
+        pytest.param("etcd", marks=[pytest.mark.slow, pytest.mark.needs("etcd>=3.5")]),
     ],
 )
 

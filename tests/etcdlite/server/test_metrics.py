@@ -56,7 +56,7 @@ def after_a_load(kind: str, folder: Path) -> Series:
         return scrape(member)
 
 
-@pytest.mark.real
+@pytest.mark.slow
 @pytest.mark.needs("etcd>=3.5")
 def test_the_same_load_gives_the_same_numbers(tmp_path: Path) -> None:
     ours = after_a_load("etcdlite", tmp_path / "ours")
@@ -93,7 +93,7 @@ OPERATIONS = [  # in order, with the increase of: range, put, delete, txn
 
 
 @pytest.mark.parametrize(
-    "kind", ["etcdlite", pytest.param("etcd", marks=[pytest.mark.real, pytest.mark.needs("etcd>=3.5")])]
+    "kind", ["etcdlite", pytest.param("etcd", marks=[pytest.mark.slow, pytest.mark.needs("etcd>=3.5")])]
 )
 def test_the_operations_of_the_store(kind: str, tmp_path: Path) -> None:
     def counts() -> list[float]:

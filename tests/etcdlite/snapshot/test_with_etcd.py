@@ -22,7 +22,7 @@ from tests.support.ports import free_port
 
 pytestmark = pytest.mark.needs("etcdctl", "etcd")
 OLD = [pytest.mark.slow]
-NEW = [pytest.mark.real, pytest.mark.needs("etcd>=3.5")]
+NEW = [pytest.mark.slow, pytest.mark.needs("etcd>=3.5")]
 # etcd's own builds draw tables in ASCII. Debian 14 builds it with a newer tablewriter, which does not.
 ASCII_BORDERS = str.maketrans("┌┬┐├┼┤└┴┘─│", "+++++++++-|")
 
@@ -110,7 +110,7 @@ def test_status(tool: str, keys: int, form: str, tmp_path: Path, capsys: pytest.
     assert capsys.readouterr().out == run(tool, *words).translate(ASCII_BORDERS)
 
 
-@pytest.mark.real
+@pytest.mark.slow
 @pytest.mark.needs("etcd>=3.5")
 @pytest.mark.parametrize("kind", ["etcdlite", "etcd"])
 def test_members_that_three_tools_restored_are_one_cluster(kind: str, tmp_path: Path) -> None:

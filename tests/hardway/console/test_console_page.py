@@ -21,8 +21,8 @@ from tests.support.fakehost import FakeHost
 from tests.webui.driving import Page
 
 pytestmark = [
-    pytest.mark.browser,
-    pytest.mark.essential,
+    pytest.mark.slow,
+    pytest.mark.ci,
     pytest.mark.needs("chromedriver"),
     pytest.mark.timeout(180),
 ]

@@ -29,7 +29,7 @@ from tests.hardway.drills.sample_solutions import SOLUTIONS, Solution, assert_ve
 from tests.support import forks
 
 pytestmark = [
-    pytest.mark.drills,
+    pytest.mark.cluster,
     pytest.mark.timeout(1800),
     pytest.mark.needs("root", "kubectl", "containerd"),
 ]

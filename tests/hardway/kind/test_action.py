@@ -25,7 +25,7 @@ from tests.hardway.kind.sudouser import SudoUser, created
 from tests.support.needs import ROOT
 from tests.support.ports import free_port
 
-pytestmark = [pytest.mark.install, pytest.mark.needs("root", "node", "npm"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.cluster, pytest.mark.needs("root", "node", "npm"), pytest.mark.timeout(900)]
 WORK = {"contexts": [{"name": "work", "context": {"cluster": "work"}}], "current-context": "work"}
 FILES = ("PATH", "ENV", "STATE", "OUTPUT")
 KEPT = ("PIP_", "SSL_CERT_", "NODE_EXTRA_CA_CERTS", "NPM_CONFIG_", "HARDWAY_")  # the mirrors of this machine

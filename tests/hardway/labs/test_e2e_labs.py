@@ -20,7 +20,7 @@ from hardway.labs import executor, ownstate, text
 from tests.e2e.cluster import Cluster, CommandFailed
 from tests.support.ports import free_port
 
-pytestmark = [pytest.mark.labs, pytest.mark.needs("root", "containerd"), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.cluster, pytest.mark.needs("root", "containerd"), pytest.mark.timeout(1200)]
 
 
 @pytest.fixture(scope="module")

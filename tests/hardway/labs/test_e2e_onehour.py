@@ -14,7 +14,7 @@ from deploy.plan.state import State
 from hardway.labs import executor, onehour, solo, text
 from tests.e2e.cluster import run
 
-pytestmark = [pytest.mark.labs, pytest.mark.needs("root", "containerd"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.cluster, pytest.mark.needs("root", "containerd"), pytest.mark.timeout(900)]
 
 LAB = text.load()[0]
 

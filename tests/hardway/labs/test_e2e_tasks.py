@@ -26,7 +26,7 @@ from tests.hardway.labs import tasks
 from tests.support.ports import free_port
 
 pytestmark = [
-    pytest.mark.labs,
+    pytest.mark.cluster,
     pytest.mark.needs("root", "containerd", "helm", "kubeadm"),
     pytest.mark.timeout(1200),
 ]

@@ -254,7 +254,7 @@ def test_the_report_has_the_failed_elections_of_the_scenario(tmp_path: Path) -> 
     assert sum("wins the election" in title for title in later) == 1
 
 
-@pytest.mark.browser
+@pytest.mark.slow
 @pytest.mark.needs("chromedriver")
 def test_the_report_shows_an_election_step_by_step(tmp_path: Path) -> None:
     output = chaos(tmp_path, "run leader-killed --simulate --seed 7 -o json")

@@ -14,7 +14,7 @@ from kubelet.sync.probeworkers import ProbeCounter
 from tests.hardway.console import contrast
 from tests.hardway.console.webdriver import chromium
 
-pytestmark = [pytest.mark.browser, pytest.mark.needs("chromedriver"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("chromedriver"), pytest.mark.timeout(300)]
 
 MARKUP = "<img src=x onerror=alert(1)>"
 

@@ -48,7 +48,7 @@ def cluster(folder: Path) -> Iterator[Cluster]:
         made.hardway("clean")
 
 
-@pytest.mark.chaos
+@pytest.mark.cluster
 def test_simulated_hosts(cluster: Cluster) -> None:
     cluster.hardway("up", timeout=600)
     recording = Recording("simulated", ["--topology", str(cluster.topology), "--state", str(cluster.state)])
@@ -86,7 +86,7 @@ def test_simulated_hosts(cluster: Cluster) -> None:
     recording.compare()
 
 
-@pytest.mark.labs
+@pytest.mark.cluster
 def test_the_host_of_lab_00(folder: Path) -> None:
     state = State(solo.CLUSTER, folder / "state")
     program = [*HARDWAY, "--state", str(state.root)]
@@ -118,7 +118,7 @@ def test_the_host_of_lab_00(folder: Path) -> None:
     recording.compare()
 
 
-@pytest.mark.labs
+@pytest.mark.cluster
 def test_the_checks_of_labs_06_and_07(folder: Path) -> None:
     document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
     document |= {"outside": f"127.0.0.1:{free_port()}", "localRegistry": "none"}
@@ -144,7 +144,7 @@ def test_the_checks_of_labs_06_and_07(folder: Path) -> None:
     recording.compare()
 
 
-@pytest.mark.bare
+@pytest.mark.cluster
 def test_bare_hosts(folder: Path) -> None:
     hosts = Hosts(State("bare-recorded", folder / "state"), HARDWAY)
     recording = Recording("bare", ["--name", hosts.state.name, "--state", str(hosts.state.root)])

@@ -17,7 +17,7 @@ SCENARIOS = {each.name: each for each in tables.scenarios()}
 SIDES = [
     pytest.param("ours", marks=pytest.mark.slow),
     pytest.param(
-        "real", marks=[pytest.mark.real, pytest.mark.needs("kube-controller-manager", "kube-scheduler")]
+        "real", marks=[pytest.mark.slow, pytest.mark.needs("kube-controller-manager", "kube-scheduler")]
     ),
 ]
 CHECKS = {"expect", "keep", "always", "events", "order"}

@@ -14,7 +14,7 @@ from tests.real.control.histories import compare, generate
 from tests.support import needs
 
 
-@pytest.mark.real
+@pytest.mark.slow
 @pytest.mark.timeout(3600)
 @pytest.mark.needs("etcd", "kube-controller-manager", "kube-scheduler")
 def test_histories_agree(tmp_path: Path) -> None:

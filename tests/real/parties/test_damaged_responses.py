@@ -14,7 +14,7 @@ from tests.real import servers
 from tests.real.parties import client, replies
 from tests.real.parties.server import Case, PartyServer
 
-pytestmark = [pytest.mark.real, pytest.mark.needs("kube-apiserver"), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("kube-apiserver"), pytest.mark.timeout(600)]
 
 FIRST_SEED = 1
 AT_ONCE = 12

@@ -23,7 +23,7 @@ from tests.apiserver.devserver import OURS
 from tests.real.slips import files, servers
 from tests.real.slips.generator import Slip, generate
 
-pytestmark = [pytest.mark.real, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 SEED = 0
 SAMPLE = None if os.environ.get("HARDWAY_LONG") else 4

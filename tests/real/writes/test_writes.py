@@ -10,7 +10,7 @@ import pytest
 from tests.real.writes import accepted, stories, tables
 from tests.real.writes.pair import Pair, both_servers
 
-pytestmark = [pytest.mark.real, pytest.mark.needs("root", "ip", "etcd", "kube-apiserver")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("root", "ip", "etcd", "kube-apiserver")]
 
 
 @pytest.fixture

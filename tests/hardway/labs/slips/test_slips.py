@@ -19,7 +19,7 @@ from tests.hardway.labs.slips.generate import LABS, generate
 from tests.hardway.labs.slips.reader import Reader, stretches
 from tests.support.ports import free_port
 
-pytestmark = [pytest.mark.labs, pytest.mark.needs("root", "containerd"), pytest.mark.timeout(5400)]
+pytestmark = [pytest.mark.cluster, pytest.mark.needs("root", "containerd"), pytest.mark.timeout(5400)]
 
 SEED = int(os.environ.get("HARDWAY_SEED", "1"))
 COUNT = 60
