@@ -9,7 +9,7 @@ import re
 import shutil
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -39,8 +39,13 @@ pytestmark = pytest.mark.medium
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 PID = 77
-LABS = text.load()[:13]
 ON_FOLDERS = ("names", "made", "sent", "same-key", "file", "daemon")
+
+
+@cache
+def marks_by_lab() -> list[list[marks.Mark]]:
+    pages = map(marks.from_lab, text.load()[:13])
+    return [[mark for mark in page if mark.text.split()[0] in ON_FOLDERS] for page in pages]
 
 
 class Work:
@@ -97,7 +102,7 @@ class Work:
     def said(self, number: int) -> str:
         """What the check prints. Probes that need a live daemon are left out."""
         access = checked.Work(Plan(TOPOLOGY, self.state), lambda topology, state, host: self.access(host))
-        pages = [[mark for mark in marks.from_lab(lab) if mark.text.split()[0] in ON_FOLDERS] for lab in LABS]
+        pages = marks_by_lab()
         earlier = [mark for page in pages[:number] for mark in page]
         walk = Walk(pages[number], partial(results.examine, access), partial(results.differences, access))
         verdict = walk.by_results(earlier)
@@ -110,9 +115,20 @@ class Work:
         log.write_text("starting\nno such key\n")
 
 
+@pytest.fixture(scope="module")
+def complete(tmp_path_factory: pytest.TempPathFactory) -> tuple[Work, Path]:
+    """The lab, and a copy of its folder from before any mistake."""
+    folder = tmp_path_factory.mktemp("check")
+    return Work(folder / "lab"), shutil.copytree(folder / "lab", folder / "copy", symlinks=True)
+
+
 @pytest.fixture
-def work(tmp_path: Path) -> Work:
-    return Work(tmp_path)
+def work(complete: tuple[Work, Path]) -> Work:
+    made, copy = complete
+    shutil.rmtree(made.roots.parent)
+    shutil.copytree(copy, made.roots.parent, symlinks=True)
+    made.stopped.clear()
+    return made
 
 
 def test_nothing_is_wrong_with_what_the_bring_up_does(work: Work) -> None:
