@@ -64,9 +64,14 @@ labs: $(TESTS) ## Run every command of every lab on new hosts, and compare the o
 		for state in .state/tests/labs .state/tests/labs-second; do $(BIN)/hardway --state $$state clean > /dev/null; done; \
 		$(BIN)/hardway --name kubeadm --state .state/tests/labs-kubeadm bare clean > /dev/null; exit $$code
 
-PYTEST = $(BIN)/pytest -q --progress=$@ --forks 3 --clusters $(CLUSTERS)
+# A test can hang where its timeout does not reach it. The fault handler then prints its stack and ends it.
+PYTEST = $(BIN)/pytest -q --progress=$@ --forks $(FORKS) --clusters $(CLUSTERS) -o faulthandler_timeout=$(HUNG) -o faulthandler_exit_on_timeout=true
+HUNG := 600
+test-ci test-all: HUNG := 3600
+# Many tests wait for a daemon, so it takes more than two processes to fill two cores.
+FORKS ?= 3
 # Tests on a cluster mostly wait, so several clusters run at once, beside the tests that compute.
-CLUSTERS ?= 2
+CLUSTERS ?= 3
 
 # pip keeps one core busy for a minute. So a new environment gets the tests' libraries on a second core.
 test: MORE_LIBRARIES := test-libraries
@@ -84,7 +89,7 @@ test-ci: $(TESTS)
 	@$(PYTEST) --part medium --part ci
 
 test-all: $(TESTS) $(DOCS) ## Run all tests, or resume an interrupted run; ONLY=tests/bare selects some
-	@$(PYTEST) $(ONLY)
+	@$(PYTEST) --resume --hypothesis-profile=seeded $(ONLY)
 
 programs: $(TESTS) ## Fetch Go, client-go, Helm and the real daemons for tests and benchmarks
 	@$(AS_OWNER) $(BIN)/python -m tests.programs

@@ -6,7 +6,6 @@ another value to their commands.
 
 from __future__ import annotations
 
-import collections
 import contextlib
 import gc
 import logging
@@ -31,7 +30,10 @@ from tests.support import (
     forks,
     gittrust,
     needs,
+    parts,
     progress,
+    seeds,
+    skips,
     sockets,
     tempfolders,
 )
@@ -52,47 +54,25 @@ os.register_at_fork(after_in_child=gc.freeze)
 # A forked child must also have only one thread.
 os.register_at_fork = forkhooks.without_tracing_hooks(os.register_at_fork)
 
-PARTS = {
-    "medium": "needs no cluster, but seconds of CPU time for its file; CI runs it after `make test`",
-    "slow": "needs no cluster, but more than 2 s, a browser, or a program of `make programs`",
-    "cluster": "starts a cluster or hosts, and then mostly waits",
-    "serial": "needs the whole machine: it races daemons or compares the machine",
-}
-"""A test is in the part of its nearest mark, and without one it is `quick`."""
-SELECTIONS = {
-    "core": "a test with a cluster that `make test` runs",
-    "ci": "a slow test, or one with a cluster, that `.ci/run` runs",
-}
-FOLDERS = {
-    "unfriendly": ("cluster", "root", "kubectl", "curl", "locale-gen"),
-    "e2e": ("cluster", "root", "kubectl"),
-    "real": ("slow",),
-    "released": ("cluster", "git-history"),
-}
-"""The part of the tests in these folders, and then what they all need."""
-MIXED_FOLDERS = ("real/control/", "real/parity/", "real/slips/")
-"""These comparisons also run without the real daemons, so only the marks of a test say its part."""
-
-# No example has a deadline, and every run has the same examples. `make test-random` draws new ones.
+# No example has a deadline, and every run has the same examples. `make test-all` draws them with its seed.
 settings.register_profile(
-    "random", deadline=None, suppress_health_check=[HealthCheck.too_slow], print_blob=True
+    "seeded", deadline=None, suppress_health_check=[HealthCheck.too_slow], database=None
 )
-settings.register_profile("fixed", settings.get_profile("random"), derandomize=True, database=None)
+settings.register_profile("fixed", settings.get_profile("seeded"), derandomize=True)
 settings.load_profile("fixed")
 
 
-def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
-    for plugin in (forks, progress, tempfolders):
+def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
+    for plugin in (forks, parts, progress, tempfolders):
         pluginmanager.register(plugin)
-    parser.addoption("--part", action="append", choices=["quick", *PARTS, *SELECTIONS], help="run only these")
-    parser.addoption("--skips", type=Path, help="append the reason for each skipped test to this file")
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_configure(config: pytest.Config) -> None:
+    if config.getoption("hypothesis_profile", None) == "seeded":
+        config.option.hypothesis_seed = seeds.seed()
     if config.pluginmanager.has_plugin("cacheprovider"):
         config.pluginmanager.register(durations.Recorder())
-    for name, meaning in (PARTS | SELECTIONS).items():
-        config.addinivalue_line("markers", f"{name}: {meaning}")
     config.addinivalue_line("markers", "own_cluster: the file breaks its cluster, so it gets a new one")
     config.addinivalue_line("markers", "needs(*names): what it needs of the machine (tests/support/needs.py)")
 
@@ -104,54 +84,6 @@ def pytest_runtestloop(session: pytest.Session) -> Generator[None, object, objec
         return (yield)
     with gittrust.trusting(session.config.rootpath, SUDOER.uid):
         return (yield)
-
-
-def marks_by_folder(file: Path) -> tuple[str, ...]:
-    """The part that the tests of a file are in because of its place, and then their needs."""
-    path = str(file).removeprefix(f"{needs.ROOT}/tests/")
-    folder = path.partition("/")[0]
-    return () if path.startswith(MIXED_FOLDERS) else FOLDERS.get(folder, ())
-
-
-def needs_of(item: pytest.Item) -> list[str]:
-    return [need for mark in item.iter_markers("needs") for need in mark.args]
-
-
-def part_of(item: pytest.Item) -> str:
-    default, *_ = (*marks_by_folder(item.path), "quick")
-    part = next((mark.name for mark in item.iter_markers() if mark.name in PARTS), default)
-    return "slow" if part in {"quick", "medium"} and needs.FETCHED.intersection(needs_of(item)) else part
-
-
-def _is_in(item: pytest.Item, parts: list[str]) -> bool:
-    return part_of(item) in parts or any(
-        mark.name in SELECTIONS.keys() & parts for mark in item.iter_markers()
-    )
-
-
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """A folder that is a part has no quick or medium test, so their runs need not import it."""
-    is_part = collection_path.suffix == ".py" and marks_by_folder(collection_path)
-    parts = config.getoption("part")
-    if is_part and parts and set(parts) <= {"quick", "medium"}:
-        return True
-    return None  # False would overrule pytest's own reasons, such as --ignore
-
-
-def pytest_itemcollected(item: pytest.Item) -> None:
-    if marks := marks_by_folder(item.path):
-        item.add_marker(part_of(item))
-        item.add_marker(pytest.mark.needs(*marks[1:]))
-        if item.get_closest_marker("timeout") is None:
-            item.add_marker(pytest.mark.timeout(900))
-
-
-@pytest.hookimpl(trylast=True)
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if parts := config.getoption("part"):
-        wanted = {item for item in items if _is_in(item, parts)}
-        config.hook.pytest_deselected(items=[item for item in items if item not in wanted])
-        items[:] = [item for item in items if item in wanted]
 
 
 @pytest.hookimpl(wrapper=True)
@@ -172,7 +104,7 @@ def pytest_collection() -> Generator[None, object, object]:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    needs.require(*needs_of(item))
+    needs.require(*parts.needs_of(item))
 
 
 @pytest.hookimpl(wrapper=True)
@@ -196,21 +128,15 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, obje
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """List what was skipped, by reason. `make` instead collects the reasons of its runs, for one line."""
     if forks.worker_name():
-        return  # the main process has the reports of all workers
+        return  # the main process has the reports of all forks
     if warning := egress.warning():
         terminalreporter.write_line(warning, yellow=True)
-    skipped: dict[str, collections.Counter[str]] = collections.defaultdict(collections.Counter)
-    for report in terminalreporter.stats.get("skipped", ()):
-        skipped[report.longrepr[2].removeprefix("Skipped: ")][report.nodeid.partition("::")[0]] += 1
-    for reason, files in sorted(skipped.items()):
-        if collected := terminalreporter.config.getoption("skips"):
-            with collected.open("a") as out:
-                out.write(f"{reason}\n" * files.total())
-        else:
-            listed = ", ".join(f"{file} ({count})" for file, count in sorted(files.items()))
-            terminalreporter.write_line(f"skipped, {reason}: {listed}", yellow=True)
+    if skipped := terminalreporter.stats.get("skipped"):
+        reasons = [report.longrepr[2].removeprefix("Skipped: ") for report in skipped]
+        terminalreporter.write_line(skips.summary(reasons), yellow=True)
+    if seeds.seed.cache_info().currsize:
+        terminalreporter.write_line(f"Samples were taken with HARDWAY_SEED={seeds.seed()}.")
 
 
 @pytest.fixture

@@ -9,8 +9,8 @@ jobs:
   test:
     uses: ./.github/workflows/run.yaml
     with:
-      command: .ci/run && make test-released test-install
-      minutes: 90
+      command: make verify test-all
+      minutes: 180
   draft:
     needs: test
     runs-on: ubuntu-24.04

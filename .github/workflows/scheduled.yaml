@@ -1,4 +1,4 @@
-# Each part of `make test-all` on a runner of its own, the newest libraries, the guest, and ten public images.
+# All tests without sampling, on five runners, the newest libraries, the guest, and ten public images.
 name: scheduled
 on:
   schedule:
@@ -7,26 +7,20 @@ on:
 permissions:
   contents: read
 jobs:
-  list:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 5
-    outputs:
-      parts: ${{ steps.list.outputs.parts }}
-    steps:
-      - uses: actions/checkout@v5
-        with: {persist-credentials: false}
-      - id: list
-        run: echo "parts=$(make parts | jq --raw-input --compact-output 'split(" ")')" >> "$GITHUB_OUTPUT"
-  part:
-    needs: list
+  all:
     strategy:
       fail-fast: false
       matrix:
-        part: ${{ fromJSON(needs.list.outputs.parts) }}
+        tests:
+          - tests/e2e
+          - tests/hardway
+          - tests/real
+          - tests/released tests/bare tests/machines
+          - --ignore=tests/e2e --ignore=tests/hardway --ignore=tests/real --ignore=tests/released --ignore=tests/bare --ignore=tests/machines
     uses: ./.github/workflows/run.yaml
     with:
-      command: make ${{ matrix.part }}
-      minutes: 180
+      command: HARDWAY_LONG=1 make test-all ONLY="${{ matrix.tests }}"
+      minutes: 360
   # Users of the package get these versions, and not those of the lock.
   newest-libraries:
     uses: ./.github/workflows/run.yaml
@@ -34,7 +28,7 @@ jobs:
       command: >-
         make .venv/.test-packages
         && .venv/bin/pip install --upgrade --upgrade-strategy eager --editable . kopf
-        && make --keep-going test-quick test-core test-medium
+        && make --keep-going test test-ci
       minutes: 90
   guest:
     uses: ./.github/workflows/run.yaml

@@ -1,6 +1,6 @@
 """The cluster of the end-to-end tests, made with the command that users type.
 
-A worker's files share a cluster, in any order. A file that breaks it has `own_cluster`, and gets a new one.
+The files of a fork share a cluster, in any order. A file that breaks it has `own_cluster`.
 `own_cluster(hosts=...)` gives it only some of the hosts, and those in `real_kubelets` run that program.
 Other keywords are fields of its topology.
 
@@ -35,6 +35,7 @@ DAEMONS = (
 )
 DEBUG = {"etcdlite": {"flags": {"log-level": "debug"}}} | {name: {"flags": {"v": 4}} for name in DAEMONS}
 LOGS = "hosts/*/var-log/*.log"
+SHARED_CLUSTERS = 3  # beside the one of the files with `core` tests
 SHOWN_LINES = 20  # of a failed `up`
 
 
@@ -126,8 +127,19 @@ class Clusters:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Files with a cluster of their own run last, so that the shared one starts only once."""
+    """Put the files that share a cluster into a few groups. Each group runs in one fork, with one cluster."""
     items.sort(key=lambda item: item.get_closest_marker("own_cluster") is not None)
+    sharing = [
+        item
+        for item in items
+        if "_clusters" in item.fixturenames
+        and not any(map(item.get_closest_marker, ("own_cluster", "fork_group")))
+    ]
+    files = sorted({item.path for item in sharing if not item.get_closest_marker("core")})
+    with_core = {item.path for item in sharing if item.get_closest_marker("core")}
+    for item in sharing:
+        group = "core" if item.path in with_core else files.index(item.path) % SHARED_CLUSTERS
+        item.add_marker(pytest.mark.fork_group(f"e2e-{group}"))
 
 
 @pytest.fixture(scope="session")

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.conftest import PARTS
 from tests.support import pages
+from tests.support.parts import PARTS
 
 ROOT = Path(__file__).resolve().parents[2]
 MANUAL = sorted([*ROOT.glob("docs/*.md"), *ROOT.glob("docs/contributing/*.md")])

@@ -167,7 +167,6 @@ def test_only_a_trait_excuses_a_test(
 
 
 def test_one_line_names_what_was_skipped_and_how_to_run_it() -> None:
-    assert skips.summary([]) == "No test was skipped."
     reasons = ["needs ipvs", "needs root, ipvs", "needs root", "needs tun"]
     assert skips.summary(reasons) == (
         f"Skipped tests: 2 for root, 1 for tun ({skips.PRIVILEGED}); "
@@ -197,9 +196,8 @@ def test_up_names_at_once_what_a_plain_container_lacks() -> None:
 
 @pytest.mark.needs("root", "setpriv")
 def test_a_skip_in_a_worker_counts_once(tmp_path: Path) -> None:
-    collected = tmp_path / "skips"
-    run = [sys.executable, "-m", "pytest", "--forks=1", f"--skips={collected}", f"--basetemp={tmp_path}/tmp"]
+    run = [sys.executable, "-m", "pytest", "--forks=1", f"--basetemp={tmp_path}/tmp"]
     one_test = ["tests/cloudcontroller/test_cloudcontroller_lab.py", "-k", "routes_are_made"]
     outside = {name: value for name, value in os.environ.items() if name != "CI"}
-    subprocess.run([*IN_A_PLAIN_CONTAINER, *run, *one_test], cwd=needs.ROOT, env=outside, check=True)
-    assert collected.read_text() == "needs root\n"
+    said = subprocess.check_output([*IN_A_PLAIN_CONTAINER, *run, *one_test], cwd=needs.ROOT, env=outside)
+    assert said.count(b"Skipped tests: 1 for root (") == 1

@@ -1,25 +1,38 @@
-"""`pytest --forks N`: collects the tests once, and then runs them in N forks.
+"""`pytest --forks N --clusters M`: collects the tests once, and runs them from one queue (units.py).
 
-Each worker of pytest-xdist would collect all tests again, which costs more than half a minute of CPU time.
-A fork takes one file after another from a queue, and sends its reports to the main process. Tests with
-the same mark `fork_group` are taken together instead, whatever their files are.
+- N forks run the tests that compute. Each takes one unit after another.
+- Beside them, M units with a cluster run at a time. Each gets a new fork, whose fixtures end with it.
+- The serial units run last, one at a time.
 
-The forks share what an import has computed. So a helper must not choose a port or a unique name then.
+The forks send their reports to the main process. They share what an import has computed, so a helper must
+not choose a port or a unique name then.
+
+pytest-xdist cannot do this job: each of its workers collects all tests again, which costs more than half a
+minute of CPU time, and it has one limit for all kinds of tests.
 """
 
 from __future__ import annotations
 
+import collections
+import contextlib
+import copy
 import itertools
 import multiprocessing.connection
 import os
+import signal
 import sys
 import warnings
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
 from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+
+from tests.support import units
+from tests.support.journal import Journal, Report
+from tests.support.units import Lane, Unit
 
 NUMBER_BYTES = 4
 FINISHED = "finished"  # the last message of a fork
@@ -54,46 +67,154 @@ def worker_pid() -> int:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "fork_group(name): one fork runs all tests with this name")
+    config.addinivalue_line("markers", "minutes(n): about how long the file takes; the longest start first")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--forks", type=int, default=0, help="run the files of tests in this many processes")
+    parser.addoption("--forks", type=int, default=0, help="how many processes run the tests that compute")
     parser.addoption(
-        "--clusters", type=int, default=0, help="how many more processes run tests with a cluster"
+        "--clusters", type=int, default=0, help="how many run tests with a cluster (default: forks)"
     )
+    parser.addoption("--resume", action="store_true", help="with --forks: continue an interrupted run")
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtestloop(session: pytest.Session) -> bool | None:
-    forks = session.config.getoption("forks")
     has_collection_errors = bool(session.testsfailed)
-    if not forks or has_collection_errors or session.config.getoption("collectonly"):
+    if (
+        not session.config.getoption("forks")
+        or has_collection_errors
+        or session.config.getoption("collectonly")
+    ):
         return None  # pytest's own loop
-    files: dict[object, list[pytest.Item]] = {}
-    for item in session.items:
-        group = item.get_closest_marker("fork_group")
-        files.setdefault(group.args[0] if group else item.path, []).append(item)
-    queue = _queue_of_numbers(len(files))
-    children: dict[Connection, int] = {}
-    sys.stdout.flush()
-    temporary = session.config._tmp_path_factory.getbasetemp()  # the first call empties it
-    for number in range(forks):
-        receiving, sending = multiprocessing.Pipe(duplex=False)
-        if (pid := os.fork()) == 0:
-            for connection in (receiving, *children):
-                connection.close()
-            _work(session, _taken(queue, list(files.values())), sending, temporary / f"f{number}")
-            return True  # the fork ends as any run of pytest does
-        sending.close()
-        children[receiving] = pid
-    try:
-        _report(session, list(children), queue)
-    finally:
-        os.close(queue)
-        for connection, pid in children.items():
-            connection.close()
-            os.waitpid(pid, 0)
+    with contextlib.suppress(_EndOfFork):  # a fork then ends as any run of pytest does
+        _Run(session).run()
     return True
+
+
+class _EndOfFork(Exception):
+    pass
+
+
+@dataclass
+class _Fork:
+    pid: int
+    lane: Lane
+    test: str = ""
+    reports: list[Report] = field(default_factory=list)  # of its current unit
+
+
+class _Run:
+    """The main process: it starts the forks, and passes on their reports."""
+
+    def __init__(self, session: pytest.Session) -> None:
+        self._session, self._config = session, session.config
+        self._journal = Journal(self._config) if self._config.getoption("resume") else None
+        self._units: dict[Lane, collections.deque[Unit]] = {lane: collections.deque() for lane in Lane}
+        self._ending_with: dict[str, Unit] = {}  # by their last test
+        self._forks: dict[Connection, _Fork] = {}
+        self._names = (f"f{number}" for number in itertools.count())
+        self._temporary = self._config._tmp_path_factory.getbasetemp()  # the first call empties it
+
+    def run(self) -> None:
+        self._queue_units()
+        computing = self._units[Lane.COMPUTING]
+        queue = _queue_of_numbers(len(computing))
+        try:
+            for _ in range(min(self._config.getoption("forks"), len(computing))):
+                self._start(Lane.COMPUTING, _taken(queue, list(computing)))
+            while self._fill_lanes():
+                for connection in multiprocessing.connection.wait(list(self._forks)):
+                    self._receive(connection)
+                if self._session.shouldfail:  # as with -x: no further unit begins
+                    os.read(queue, 1 << 16)
+        finally:
+            os.close(queue)
+            for connection in self._forks:
+                connection.close()
+            for fork in self._forks.values():
+                os.waitpid(fork.pid, 0)
+        if self._journal and not self._session.shouldfail:
+            self._journal.remove()
+
+    def _queue_units(self) -> None:
+        resumed = 0
+        for unit in units.divide(self._session.items):
+            if self._journal and (reports := self._journal.reports_of(unit.tests)):
+                resumed += len(unit.items)
+                for report in reports:
+                    self._pass_on(report)
+            else:
+                self._units[unit.lane].append(unit)
+                self._ending_with[unit.items[-1].nodeid] = unit
+        if resumed:
+            reporter = self._config.pluginmanager.getplugin("terminalreporter")
+            reporter.write_line(f"The results of {resumed} tests are those of an interrupted run.")
+
+    def _fill_lanes(self) -> bool:
+        """Start the units that may run now. Returns False when nothing runs any more."""
+        if not self._session.shouldfail:
+            waiting, alone = self._units[Lane.WAITING], self._units[Lane.ALONE]
+            limit = self._config.getoption("clusters") or self._config.getoption("forks")
+            while waiting and sum(fork.lane is Lane.WAITING for fork in self._forks.values()) < limit:
+                self._start(Lane.WAITING, iter(waiting.popleft().items))
+            if alone and not self._forks:
+                self._start(Lane.ALONE, iter(alone.popleft().items))
+        return bool(self._forks)
+
+    def _start(self, lane: Lane, items: Iterator[pytest.Item]) -> None:
+        sys.stdout.flush()
+        receiving, sending = multiprocessing.Pipe(duplex=False)
+        temporary = self._temporary / next(self._names)
+        # Python would drop a KeyboardInterrupt in one of the callbacks that it runs at a fork.
+        mask = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
+        if (pid := os.fork()) == 0:
+            for connection in (receiving, *self._forks):
+                connection.close()
+            self._forks.clear()
+            signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+            _work(self._session, items, sending, temporary)
+            raise _EndOfFork
+        sending.close()
+        self._forks[receiving] = _Fork(pid, lane)
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+
+    def _receive(self, connection: Connection) -> None:
+        fork = self._forks[connection]
+        try:
+            message = connection.recv()
+        except EOFError:
+            self._config.hook.pytest_runtest_logreport(report=_death(fork.test))
+            message = FINISHED
+        match message:
+            case str() if message == FINISHED:
+                del self._forks[connection]
+                connection.close()
+                os.waitpid(fork.pid, 0)
+            case str():
+                fork.test = message
+            case _Stop(reason):
+                self._session.shouldfail = reason
+            case _Warning():
+                _record_warning(self._config, message)
+            case _:
+                self._pass_on(message)
+                self._note(fork, message)
+
+    def _pass_on(self, report: Report) -> None:
+        hook = self._config.hook
+        # pytest changes the traceback in the dict that it is given.
+        data = copy.deepcopy(report) if report["longrepr"] else report
+        restored = hook.pytest_report_from_serializable(config=self._config, data=data)
+        hook.pytest_runtest_logreport(report=restored)
+
+    def _note(self, fork: _Fork, report: Report) -> None:
+        if self._journal is None:
+            return
+        fork.reports.append(report)
+        if report["when"] == "teardown" and (unit := self._ending_with.get(report["nodeid"])):
+            self._journal.add(unit.tests, fork.reports)
+            fork.reports = []
 
 
 def _queue_of_numbers(count: int) -> int:
@@ -104,9 +225,9 @@ def _queue_of_numbers(count: int) -> int:
     return reading
 
 
-def _taken(queue: int, files: Sequence[list[pytest.Item]]) -> Iterator[pytest.Item]:
+def _taken(queue: int, listed: Sequence[Unit]) -> Iterator[pytest.Item]:
     while number := os.read(queue, NUMBER_BYTES):
-        yield from files[int.from_bytes(number)]
+        yield from listed[int.from_bytes(number)].items
 
 
 class _Sender:
@@ -121,7 +242,9 @@ class _Sender:
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         config = self._config
-        self._connection.send(config.hook.pytest_report_to_serializable(config=config, report=report))
+        data = config.hook.pytest_report_to_serializable(config=config, report=report)
+        # The main process keeps all reports, and shows no output of a test that has passed.
+        self._connection.send(data if report.failed else data | {"sections": [], "keywords": {}})
 
     def pytest_warning_recorded(
         self, warning_message: warnings.WarningMessage, when: str, nodeid: str
@@ -161,32 +284,6 @@ def _leave_the_terminal(config: pytest.Config) -> None:
     capture.suspend_global_capture()
 
 
-def _report(session: pytest.Session, connections: list[Connection], queue: int) -> None:
-    """Pass on the reports, until all forks have finished or died."""
-    config = session.config
-    running = dict.fromkeys(connections, "")  # the current test of each fork
-    while running:
-        for connection in multiprocessing.connection.wait(list(running)):
-            try:
-                message = connection.recv()
-            except EOFError:
-                config.hook.pytest_runtest_logreport(report=_death(running.pop(connection)))
-                continue
-            if message == FINISHED:
-                del running[connection]
-            elif isinstance(message, str):
-                running[connection] = message
-            elif isinstance(message, _Stop):
-                session.shouldfail = message.reason
-            elif isinstance(message, _Warning):
-                _record_warning(config, message)
-            else:
-                report = config.hook.pytest_report_from_serializable(config=config, data=message)
-                config.hook.pytest_runtest_logreport(report=report)
-        if session.shouldfail:  # as with -x: no further file begins
-            os.read(queue, 1 << 16)
-
-
 def _record_warning(config: pytest.Config, message: _Warning) -> None:
     warning = warnings.WarningMessage(message.text, Warning, message.file, message.line)
     about = {"warning_message": warning, "when": "runtest", "nodeid": message.test, "location": None}
@@ -194,5 +291,5 @@ def _record_warning(config: pytest.Config, message: _Warning) -> None:
 
 
 def _death(test: str) -> pytest.TestReport:
-    reason = "The process of this test has died. The later tests of its file did not run."
+    reason = "The process of this test has died. The later tests of its unit did not run."
     return pytest.TestReport(test, (test.partition("::")[0], None, test), {}, "failed", reason, "call")

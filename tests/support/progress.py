@@ -1,7 +1,7 @@
 """`pytest --progress TITLE`: a few lines of progress in place of a dot for each test.
 
-The lines go to stderr, so they also appear while `make test` holds back the report of a run in the
-background. A terminal additionally has one line that changes in place. Failed tests are named at once.
+The lines go to stderr. A terminal additionally has one line that changes in place.
+Failed tests are named at once.
 """
 
 from __future__ import annotations

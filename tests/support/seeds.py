@@ -1,7 +1,7 @@
 """The seed of this run, and the cases that a generated or exhaustive test takes with it.
 
-The seed changes with the commit, and `HARDWAY_SEED` sets it. pytest prints it if a test has failed.
-Quick and medium tests do not depend on it, so that a change is not blamed for an older fault.
+The seed changes with the commit, and `HARDWAY_SEED` sets it. `make test` and CI do not depend on it, so that
+a change is not blamed for an older fault.
 """
 
 from __future__ import annotations
@@ -19,18 +19,18 @@ ROOT = Path(__file__).resolve().parents[2]
 IS_LONG = os.environ.get("HARDWAY_LONG") == "1"
 
 
-@functools.cache
-def commit() -> str:
-    """The commit that is checked out; "" outside a repository."""
-    command = ["git", "-c", f"safe.directory={ROOT}", "-C", ROOT, "rev-parse", "HEAD"]
+def git(checkout: Path, *arguments: str) -> str:
+    """The output of git; "" outside a repository."""
+    command = ["git", "-c", f"safe.directory={checkout}", "-C", checkout, *arguments]
     try:
-        return subprocess.run(command, capture_output=True, text=True, timeout=60, check=True).stdout.strip()
+        return os.fsdecode(subprocess.run(command, capture_output=True, timeout=60, check=True).stdout)
     except OSError, subprocess.CalledProcessError:
         return ""
 
 
+@functools.cache
 def seed() -> int:
-    return int(os.environ.get("HARDWAY_SEED") or int(commit()[:6] or "0", 16))
+    return int(os.environ.get("HARDWAY_SEED") or int(git(ROOT, "rev-parse", "HEAD")[:6] or "0", 16))
 
 
 def sample[Case](cases: Iterable[Case], count: int) -> list[Case]:

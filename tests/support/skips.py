@@ -1,14 +1,9 @@
-"""`python -m tests.support.skips FILE`: one line on all that a run has skipped, and how to run it.
-
-Each run of pytest with `--skips FILE` adds a line for each skipped test.
-"""
+"""One line on all that a run has skipped, and how to run it."""
 
 from __future__ import annotations
 
 import collections
-import sys
 from collections.abc import Iterable
-from pathlib import Path
 
 PRIVILEGED = "run `sudo make test` outside a container, or in one with --privileged"
 REMEDIES = {
@@ -32,11 +27,5 @@ def summary(reasons: Iterable[str]) -> str:
     counts = collections.Counter(first_needs)
     for need, count in counts.most_common():
         needs_by_remedy[REMEDIES.get(need, OTHER_REMEDY)].append(f"{count} for {need}")
-    if not counts:
-        return "No test was skipped."
     parts = [f"{', '.join(needs)} ({remedy})" for remedy, needs in needs_by_remedy.items()]
     return f"Skipped tests: {'; '.join(parts)}."
-
-
-if __name__ == "__main__":
-    print("\n" + summary(Path(sys.argv[1]).read_text().splitlines()))
