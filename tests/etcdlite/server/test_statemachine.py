@@ -26,6 +26,12 @@ from tests.etcdlite.server.fakes import FakeConsensus
 Act = Callable[[Requests, EtcdStateMachine, FakeConsensus], Awaitable[None]]
 
 
+@pytest.fixture
+def flushes_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A small batch does not wait half a minute for more changes."""
+    monkeypatch.setattr("etcdlite.server.statemachine.RESTING_FLUSH_INTERVAL", 0)
+
+
 def make(
     path: Path, outcomes: list[tuple[int, Applied]] | None = None, clock: Callable[[], float] = lambda: 0.0
 ) -> EtcdStateMachine:
@@ -94,10 +100,10 @@ def test_a_lease_that_was_renewed_after_its_revocation_was_proposed_lives(tmp_pa
     again.backend.close()
 
 
+@pytest.mark.usefixtures("flushes_at_once")
 def test_a_full_disk_is_waited_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Applied entries are served while the disk is full. They are written when there is space again."""
     monkeypatch.setattr("etcdlite.server.statemachine.FULL_INTERVAL", 0)
-    monkeypatch.setattr("etcdlite.server.statemachine.RESTING_FLUSH_INTERVAL", 0)
 
     async def act(requests: Requests, state_machine: EtcdStateMachine, _fake: FakeConsensus) -> None:
         commit, refused = state_machine.backend.commit, asyncio.Event()
@@ -381,6 +387,7 @@ def test_request_ids_differ_between_members_and_lives() -> None:
     assert all(0 < id < 1 << 64 for id in made)
 
 
+@pytest.mark.usefixtures("flushes_at_once")
 def test_a_flush_that_failed_is_part_of_the_next(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The disk is full for one commit and has space for the next.
 
@@ -412,6 +419,7 @@ def test_a_flush_that_failed_is_part_of_the_next(tmp_path: Path, monkeypatch: py
     again.backend.close()
 
 
+@pytest.mark.usefixtures("flushes_at_once")
 def test_a_flush_in_flight_at_shutdown_is_not_taken_for_done(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
