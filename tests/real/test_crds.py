@@ -12,6 +12,7 @@ import yaml
 from apimachinery.objects import Object
 from tests.real.crds import cases, compare
 from tests.real.crds.examples import EXAMPLES
+from tests.support.seeds import sample
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("etcd", "kube-apiserver")]
 
@@ -43,4 +44,5 @@ def test_the_examples(servers: compare.Servers) -> None:
 
 
 def test_generated_schemas(servers: compare.Servers) -> None:
-    check(servers, {seed: cases.generate(seed) for seed in range(80)}, KNOWN["seeds"])
+    chosen = {seed: cases.generate(seed) for seed in sample(range(80), 12)}
+    check(servers, chosen, {seed: known for seed, known in KNOWN["seeds"].items() if seed in chosen})

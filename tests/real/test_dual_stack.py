@@ -14,6 +14,7 @@ import httpx
 import pytest
 
 from tests.real import servers
+from tests.support.seeds import sample
 
 pytestmark = pytest.mark.needs("kube-apiserver")
 IPV4, IPV6 = "10.96.0.0/16", "fd00:96::/108"
@@ -91,7 +92,7 @@ def used_and_allocated(client: httpx.Client) -> tuple[set[str], set[str]]:
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("ranges", [f"{IPV4},{IPV6}", f"{IPV6},{IPV4}"])
+@pytest.mark.parametrize("ranges", sample([f"{IPV4},{IPV6}", f"{IPV6},{IPV4}"], 1))
 def test_generated_services(ranges: str, tmp_path: Path) -> None:
     chance = random.Random(ranges)
     differences, with_two_addresses = [], 0

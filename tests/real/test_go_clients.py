@@ -137,6 +137,7 @@ def test_the_real_controllers_and_scheduler_work_and_decode_every_response() -> 
 
 
 @pytest.mark.needs("client-go")
+@pytest.mark.fork_group("client-go")  # two forks would both compile it
 def test_every_measure_of_the_go_client_runs() -> None:
     program = goclient.build()
 

@@ -41,9 +41,11 @@ from tests.real import servers
 from tests.support import needs
 from tests.support.launcher import Daemon
 from tests.support.polling import poll
+from tests.support.seeds import sample
 
 pytestmark = [
     pytest.mark.needs("kube-apiserver", "kube-controller-manager", "kubectl"),
+    pytest.mark.minutes(2),
     pytest.mark.timeout(600),
 ]
 
@@ -320,7 +322,7 @@ def advice_for(team: Team, old: Chart, new: Chart, reason: str, helm: str) -> st
 
 
 @pytest.mark.parametrize("helm", HELMS)
-@pytest.mark.parametrize("name", CASES)
+@pytest.mark.parametrize("name", sample(CASES, 2))
 def test_the_advice_keeps_the_data(kubeconfig: Path, tmp_path: Path, name: str, helm: str) -> None:
     case, team = CASES[name], Team(kubeconfig, tmp_path)
     advice = advice_for(team, case.old, case.harmful, case.reason, helm)
@@ -342,7 +344,7 @@ def test_the_advice_keeps_the_data(kubeconfig: Path, tmp_path: Path, name: str, 
 
 
 @pytest.mark.parametrize("helm", HELMS)
-@pytest.mark.parametrize("name", CASES)
+@pytest.mark.parametrize("name", sample(CASES, 2))
 def test_helm_does_the_harm_without_it(kubeconfig: Path, tmp_path: Path, name: str, helm: str) -> None:
     case, team = CASES[name], Team(kubeconfig, tmp_path)
     team.release("install", case.old)

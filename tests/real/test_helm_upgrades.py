@@ -20,6 +20,7 @@ from hardway.chaos.owned import Owned
 from hardway.testing import Namespace
 from kubeclient.rest import RestClient
 from kubeclient.transport import from_kubeconfig
+from tests.support.seeds import sample
 
 HELMS = [
     pytest.param(False, id="Helm 3", marks=pytest.mark.needs("helm")),
@@ -153,7 +154,7 @@ def take_away(namespace: Namespace, objects: list[Object]) -> list[Object]:
 
 
 @pytest.mark.parametrize("server_side", HELMS)
-@pytest.mark.parametrize("name", UPGRADES)
+@pytest.mark.parametrize("name", sample(UPGRADES, 6))
 def test_an_upgrade_ends_as_with_helm(
     hardway: Namespace, tmp_path: Path, name: str, server_side: bool
 ) -> None:

@@ -20,7 +20,7 @@ from tests.real import servers
 from tests.real.access import nodes, podsecurity, rbac
 from tests.real.access.client import AUDIT_POLICY, Client
 
-pytestmark = [pytest.mark.slow, pytest.mark.needs("kube-apiserver"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.minutes(2), pytest.mark.needs("kube-apiserver")]
 
 Scenario = Callable[[Client], None]
 Pair = tuple[Client, Client]  # for the real server and for ours

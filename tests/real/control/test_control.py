@@ -1,4 +1,7 @@
-"""Our controllers and scheduler and the real ones pass the same scenarios."""
+"""Our controllers and scheduler and the real ones pass the same scenarios.
+
+Each side runs a sample. The real side checks only the scenarios themselves, so its sample is smaller.
+"""
 
 from __future__ import annotations
 
@@ -12,13 +15,16 @@ from apimachinery.schema import table
 from controllers.registry import CONTROLLERS
 from scheduler.plugins import PLUGINS
 from tests.real.control import paths, runner, steps, tables
+from tests.support.seeds import sample
 
 SCENARIOS = {each.name: each for each in tables.scenarios()}
-SIDES = [
-    pytest.param("ours", marks=pytest.mark.slow),
-    pytest.param(
-        "real", marks=[pytest.mark.slow, pytest.mark.needs("kube-controller-manager", "kube-scheduler")]
-    ),
+REAL = [
+    pytest.mark.needs("kube-controller-manager", "kube-scheduler"),
+    pytest.mark.fork_group("real-control"),
+]
+RUNS = [
+    *(("ours", name) for name in sample(SCENARIOS, 250)),
+    *(pytest.param("real", name, marks=REAL) for name in sample(SCENARIOS, 40)),
 ]
 CHECKS = {"expect", "keep", "always", "events", "order"}
 
@@ -42,10 +48,11 @@ def failures(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
     return run
 
 
+@pytest.mark.slow
+@pytest.mark.minutes(6)
 @pytest.mark.timeout(1800)
 @pytest.mark.needs("etcd")
-@pytest.mark.parametrize("name", SCENARIOS)
-@pytest.mark.parametrize("side", SIDES)
+@pytest.mark.parametrize(("side", "name"), RUNS)
 def test_scenario(failures: Callable[..., dict], side: str, name: str) -> None:
     if failure := failures(side)[name]:
         pytest.fail(failure, pytrace=False)

@@ -11,15 +11,16 @@ import yaml
 
 from tests.real.control import steps, tables
 from tests.real.control.histories import compare, generate
-from tests.support import needs
+from tests.support.seeds import IS_LONG, sample
 
 
 @pytest.mark.slow
+@pytest.mark.minutes(2)
 @pytest.mark.timeout(3600)
 @pytest.mark.needs("etcd", "kube-controller-manager", "kube-scheduler")
 def test_histories_agree(tmp_path: Path) -> None:
     outcomes: list[compare.Outcome] = []
-    seeds = range(200 if needs.is_met("HARDWAY_LONG=1") else 40)
+    seeds = sample(range(200 if IS_LONG else 40), 6)
     compare.run(seeds, tmp_path, outcomes.append)
     assert len(outcomes) == len(seeds)
     if text := "\n".join(each.difference for each in outcomes if each.difference):

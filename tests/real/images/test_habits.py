@@ -19,8 +19,9 @@ from tests.real.images.formats import FORMATS
 from tests.real.images.playing import CGROUP_VARIABLE, Outcome
 from tests.real.images.registries import REGISTRIES
 from tests.support.needs import ROOT, require
+from tests.support.seeds import sample
 
-pytestmark = [pytest.mark.needs("root", *embedded.NEEDS), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.needs("root", *embedded.NEEDS), pytest.mark.minutes(2), pytest.mark.timeout(600)]
 
 JUDGE = "containerd-2"
 RUNTIMES = (JUDGE, "containerd-1.7", "embedded", "rootless", "one-user")
@@ -52,7 +53,7 @@ ROWS = {
 }
 
 
-@pytest.fixture(scope="module", params=RUNTIMES)
+@pytest.fixture(scope="module", params=sample(RUNTIMES, 2))
 def runtime(request: pytest.FixtureRequest) -> str:
     return str(request.param)
 

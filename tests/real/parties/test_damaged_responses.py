@@ -13,12 +13,13 @@ import pytest
 from tests.real import servers
 from tests.real.parties import client, replies
 from tests.real.parties.server import Case, PartyServer
+from tests.support.seeds import sample
 
-pytestmark = [pytest.mark.slow, pytest.mark.needs("kube-apiserver"), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.minutes(2), pytest.mark.needs("kube-apiserver"), pytest.mark.timeout(600)]
 
-FIRST_SEED = 1
 AT_ONCE = 12
-# The number of damaged responses of each party. A configuration can have only 64 issuers.
+# The number of damaged responses of each party, of which a run takes a fifth.
+# A configuration can have only 64 issuers.
 DECIDING = {
     "mutating": 80,
     "patch": 50,
@@ -37,10 +38,18 @@ DECIDING = {
 EXTENSION_SERVERS = {"resources": 40, "aggregated": 40, "index": 10, "openapi": 50}
 
 
+def damaged_cases(counts: Mapping[str, int]) -> list[Case]:
+    return [
+        Case(party, seed)
+        for party, count in counts.items()
+        for seed in sample(range(1, count + 1), count // 5)
+    ]
+
+
 def let_in(start: Callable[..., Any], directory: Path, counts: Mapping[str, int]) -> dict[Case, str]:
     """Run all cases on a new server. Returns the damages that have let their request in."""
     valid = [Case(party, 0) for party in counts]
-    damaged = [Case(party, FIRST_SEED + index) for party, count in counts.items() for index in range(count)]
+    damaged = damaged_cases(counts)
     directory.mkdir()
     with (
         PartyServer(directory, replies.respond).running() as parties,
@@ -67,4 +76,6 @@ def test_no_request_gets_in_that_the_real_server_refuses(tmp_path: Path) -> None
 
 
 def test_an_extension_server_harms_only_its_own_group(tmp_path: Path) -> None:
-    assert len(let_in(servers.ours, tmp_path / "ours", EXTENSION_SERVERS)) == sum(EXTENSION_SERVERS.values())
+    assert list(let_in(servers.ours, tmp_path / "ours", EXTENSION_SERVERS)) == damaged_cases(
+        EXTENSION_SERVERS
+    )

@@ -12,7 +12,7 @@ from tests.apimachinery.protobuf.filled import VARIANTS, filled, kinds
 from tests.real.protobuf.comparing import ClientGo, misread
 from tests.real.protobuf.gap import is_in_client_go
 
-pytestmark = pytest.mark.needs("client-go")
+pytestmark = [pytest.mark.needs("client-go"), pytest.mark.fork_group("client-go"), pytest.mark.minutes(5)]
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,7 @@ from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, Harness,
 from tests.real.protobuf.comparing import ClientGo
 from tests.real.protobuf.gap import is_in_client_go
 
-pytestmark = pytest.mark.needs("client-go")
+pytestmark = [pytest.mark.needs("client-go"), pytest.mark.fork_group("client-go"), pytest.mark.minutes(5)]
 
 MEDIA = ("application/json", protobuf.MEDIA_TYPE)
 ACCOUNTS = "/api/v1/namespaces/default/serviceaccounts"

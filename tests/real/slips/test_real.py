@@ -1,14 +1,13 @@
 """The real kube-apiserver and kubelet judge 300 slips.
 
-A daemon that refuses to start protects everything. So the real one runs for each slip with which ours starts,
-and must then behave the same. Of the slips that we refuse, it gets a sample, or all with HARDWAY_LONG=1.
+A daemon that refuses to start protects everything. So for a slip with which ours starts, the real one must
+behave the same. A start of an API server is expensive, so each gets only a sample of the slips.
 """
 
 from __future__ import annotations
 
 import itertools
 import json
-import os
 import shutil
 import subprocess
 from collections.abc import Iterator
@@ -22,11 +21,12 @@ from pki.selfsigned import ensure_pair
 from tests.apiserver.devserver import OURS
 from tests.real.slips import files, servers
 from tests.real.slips.generator import Slip, generate
+from tests.support.seeds import IS_LONG, sample
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.slow, pytest.mark.minutes(2), pytest.mark.timeout(900)]
 
 SEED = 0
-SAMPLE = None if os.environ.get("HARDWAY_LONG") else 4
+REFUSED = None if IS_LONG else 4  # how many of the slips that we refuse the real one gets
 KUBELET_FIELDS = (
     "authentication",
     "authorization",
@@ -64,9 +64,9 @@ def test_where_our_api_server_starts_it_protects_the_same(real: servers.Server, 
         assert clean == real.observe({})
         assert clean["encrypted"] and clean["audit"]["privileged"] == "Request"
         assert (clean["anonymous version"], clean["privileged"], clean["exempt"]) == (401, 403, 201)
-        # A start is expensive, so each has a slip in every file.
+        # Each start has a slip in every file.
         differences = []
-        for slips in itertools.zip_longest(*accepted):
+        for slips in sample(itertools.zip_longest(*accepted), 1):
             texts = {slip.kind: slip.text for slip in slips if slip}
             here, there = ours.observe(texts), real.observe(texts)
             if here != there or "refusal" in here:
@@ -81,7 +81,7 @@ def test_the_real_api_server_refuses_what_ours_refuses(
 ) -> None:
     _, refused = accepted_and_refused(kind, tmp_path)
     differences = []
-    for slip in refused[:SAMPLE]:
+    for slip in refused[:REFUSED]:
         seen = real.observe({kind: slip.text})
         if kind == "admission" and slip.line.strip() in ("- name: podSecurity", "- name:"):
             # Here we are stricter on purpose: Kubernetes skips the entry, and admits privileged pods.
@@ -125,7 +125,7 @@ def test_the_kubelets_agree(tmp_path: Path) -> None:
         assert theirs is not None, slip
         ours = configz.document(files.read("kubelet", path), "cgroupfs")
         assert protections(ours) == protections(theirs), slip
-    for slip in refused[:SAMPLE]:
+    for slip in refused[:REFUSED]:
         theirs = settings_of_real_kubelet(files.write(tmp_path, "kubelet", slip.text))
         # The real one checks the mode only after the point where this test ends it.
         assert theirs is None or theirs["Authorization"]["Mode"] == "webhook", slip

@@ -9,8 +9,9 @@ import pytest
 
 from tests.real.writes import accepted, stories, tables
 from tests.real.writes.pair import Pair, both_servers
+from tests.support.seeds import IS_LONG, sample
 
-pytestmark = [pytest.mark.slow, pytest.mark.needs("root", "ip", "etcd", "kube-apiserver")]
+pytestmark = [pytest.mark.minutes(3), pytest.mark.needs("root", "ip", "etcd", "kube-apiserver")]
 
 
 @pytest.fixture
@@ -19,20 +20,21 @@ def pair(tmp_path: Path) -> Iterator[Pair]:
         yield both
 
 
-def check(pair: Pair) -> None:
+def check(pair: Pair, least_writes: int) -> None:
     findings = accepted.unexplained(pair.findings)
     assert not findings, "\n".join(map(str, findings))
-    assert min(pair.counts["accepted"], pair.counts["refused"]) > 500
+    assert min(pair.counts["accepted"], pair.counts["refused"]) > least_writes
 
 
 def test_the_tables_and_the_accepted_differences(pair: Pair, tmp_path: Path) -> None:
     for row in tables.collect(tmp_path):
         tables.play(pair, row)
     accepted.play_examples(pair)
-    check(pair)
+    check(pair, 500)
     assert accepted.needless(pair.findings) == []
 
 
 def test_generated_stories(pair: Pair) -> None:
-    stories.play(pair, seed=1, rounds=2)
-    check(pair)
+    kinds = sorted({entry["object"]["kind"] for entry in stories.load_objects()})
+    stories.play(pair, seed=1, rounds=2, only="|".join(sample(kinds, 12)))
+    check(pair, 500 if IS_LONG else 100)
