@@ -1,13 +1,12 @@
 """Every controller reaches the same end state with and without faults.
 
 The faults: at a write, the manager is killed, the connection breaks, the write is refused, or its response is
-too late. Watch events come late or twice. A normal run tests a fault at every fourth write; HARDWAY_LONG=1
-tests every fault at every write.
+too late. Watch events come late or twice. A normal run tests a sample of the controllers, with a fault at
+every fourth write; HARDWAY_LONG=1 tests every fault at every write.
 """
 
 from __future__ import annotations
 
-import os
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
@@ -22,6 +21,7 @@ from tests.controllers.faults import cluster, devices, nodes, storage, workloads
 from tests.controllers.faults.stage import Build
 from tests.controllers.faults.story import Story, run_story
 from tests.controllers.faults.wire import AT_A_WRITE, EVENTS, Fault
+from tests.support.seeds import IS_LONG, sample
 
 STORIES: dict[str, Story] = {
     **workloads.STORIES,
@@ -30,7 +30,6 @@ STORIES: dict[str, Story] = {
     **storage.STORIES,
     **devices.STORIES,
 }
-LONG = bool(os.environ.get("HARDWAY_LONG"))
 STRIDE = 4
 
 
@@ -38,7 +37,7 @@ def faults(writes: int) -> Iterator[Fault]:
     """The faults to test in a scenario with this number of writes."""
     for events in EVENTS:
         yield Fault(events=events)
-    if LONG:
+    if IS_LONG:
         for number in range(1, writes + 1):
             yield from (Fault(kind, number) for kind in AT_A_WRITE)
         return
@@ -63,8 +62,8 @@ def test_every_controller_has_its_story() -> None:
     assert {entry.controller for entry in CONTROLLERS} <= played
 
 
-@pytest.mark.timeout(3600 if LONG else 120)
-@pytest.mark.parametrize("name", list(STORIES))
+@pytest.mark.timeout(3600 if IS_LONG else 120)
+@pytest.mark.parametrize("name", sample(STORIES, 12))
 @pytest.mark.slow
 def test_whatever_goes_wrong_the_end_is_the_same(name: str, tmp_path: Path) -> None:
     async def scenario() -> None:

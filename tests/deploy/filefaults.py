@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from tests.support.seeds import sample
 from tests.support.unreadable import hide_errors
 
 KINDS = ("no space", "I/O error", "kill")
@@ -43,7 +44,7 @@ DEEP = [pytest.mark.slow, pytest.mark.timeout(900)]  # such a round runs its com
 ROUNDS = [
     pytest.param(Round(0), id="0"),
     *(pytest.param(Round(first), id=str(first), marks=pytest.mark.medium) for first in (1, 2)),
-    *(pytest.param(Round(first, True), id=f"deep{first}", marks=DEEP) for first in range(3)),
+    *(pytest.param(Round(first, True), id=f"deep{first}", marks=DEEP) for first in sample(range(3), 1)),
 ]
 
 

@@ -14,12 +14,11 @@ from hardway.testing import Namespace, eventually, explore
 from hardway.testing.exploring import reports
 from hardway.testing.operators.process import Operator
 from tests.programs import go
-from tests.support.needs import is_met
+from tests.support.seeds import IS_LONG, sample
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.slow, pytest.mark.minutes(6), pytest.mark.timeout(900)]
 OPERATORS = Path(__file__).with_name("operators")
 SCENARIO = OPERATORS / "scenario.yaml"
-LONG = is_met("HARDWAY_LONG=1")
 BUGS = {
     "duplicate": ("lose", "duplicate: 2 of ConfigMap one-*, not 1"),
     "leak": ("kill", "leak: ConfigMap one exists, but should not"),
@@ -39,7 +38,8 @@ IN_GO = pytest.mark.needs("client-go")
 
 
 @pytest.fixture(
-    scope="module", params=[pytest.param(name, marks=IN_GO if name == "stale" else ()) for name in BUGS]
+    scope="module",
+    params=[pytest.param(name, marks=IN_GO if name == "stale" else ()) for name in sample(BUGS, 2)],
 )
 def operator(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> list[str]:
     if request.param == "stale":
@@ -58,7 +58,7 @@ def test_the_ordinary_test_passes_with_the_bug(hardway: Namespace, operator: lis
         eventually(lambda: "ownerReferences" in made["metadata"] or not hardway.list("v1", "ConfigMap"))
 
 
-@pytest.mark.parametrize("seed", range(3 if LONG else 1))
+@pytest.mark.parametrize("seed", range(3 if IS_LONG else 1))
 def test_the_bug_is_found(operator: list[str], seed: int) -> None:
     fault, finding = BUGS[Path(operator[-1]).stem]
     found = explore(operator, SCENARIO, faults=[fault], stop=True, seed=seed)
@@ -66,20 +66,20 @@ def test_the_bug_is_found(operator: list[str], seed: int) -> None:
     assert str(found.findings[0]).startswith(finding)
 
 
-@pytest.mark.parametrize("seed", range(3 if LONG else 1))
+@pytest.mark.parametrize("seed", range(3 if IS_LONG else 1))
 def test_nothing_is_found_after_the_correction(operator: list[str], seed: int) -> None:
-    faults = ["kill", "lose", "conflict", "stale"] if LONG else [BUGS[Path(operator[-1]).stem][0]]
+    faults = ["kill", "lose", "conflict", "stale"] if IS_LONG else [BUGS[Path(operator[-1]).stem][0]]
     found = explore([*operator, "--fixed"], SCENARIO, faults=faults, seed=seed)
     assert found.code == 0, reports.text(found, str)
     assert all(each.reached for each in found.trials)
 
 
-@pytest.mark.parametrize("controllers", ["deployment,replicaset", "job", "statefulset"])
+@pytest.mark.parametrize("controllers", sample(["deployment,replicaset", "job", "statefulset"], 1))
 def test_our_own_controllers(controllers: str) -> None:
     scenario = Path(__file__).with_name("controllers") / f"{controllers.partition(',')[0]}.yaml"
     flags = ["--kubeconfig={kubeconfig}", f"--controllers={controllers}", "--leader-elect=false"]
     command = [sys.executable, "-m", "controllers", *flags, "--secure-port=0"]
-    found = explore(command, scenario, budget=30 if LONG else 3)
+    found = explore(command, scenario, budget=30 if IS_LONG else 3)
     assert found.code == 0, reports.text(found, str)
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from tests.hardway import tutorial
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.slow, pytest.mark.minutes(3), pytest.mark.timeout(900)]
 
 
 def test_the_page_leads_from_a_test_to_a_bug_and_its_correction(python: Path, tmp_path: Path) -> None:

@@ -17,6 +17,7 @@ from controllers.ingress import matching, paths
 from controllers.ingress.model import Upstream
 from tests.ingress import make, realnginx
 from tests.ingress.running import Served
+from tests.support.seeds import sample
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("nginx")]
 
@@ -162,7 +163,7 @@ def summary(ingress: Object) -> str:
     return text.replace(realnginx.PREFIX, "")
 
 
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", sample(range(SEEDS), 2))
 def test_no_request_reaches_a_pod_that_nginx_would_have_stopped(served: Served, seed: int) -> None:
     results = compare(served, seed, guards=True)
     leaks = [(ours, real, description) for ours, real, description in results if ours.app and not real.app]
@@ -178,7 +179,7 @@ def meaning(outcome: Outcome) -> tuple[object, ...]:
     return outcome.status, outcome.app, paths.normalize(path or "/"), unquote(query)
 
 
-@pytest.mark.parametrize("seed", range(SEEDS // 2))
+@pytest.mark.parametrize("seed", sample(range(SEEDS // 2), 1))
 def test_without_restrictions_each_request_goes_where_nginx_sends_it(served: Served, seed: int) -> None:
     for ours, real, description in compare(served, seed, guards=False):
         assert meaning(ours) == meaning(real), description

@@ -15,6 +15,7 @@ from ociimage.errors import BadImage
 from ociimage.layout import read_images
 from tests.kubelet import containerd
 from tests.ociimage.making import BIND_SERVICE, Entry, Layout, described, layer, named, unpacked
+from tests.support.seeds import sample
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("root", *containerd.NEEDS)]
 Compare = Callable[..., int]
@@ -179,7 +180,7 @@ def _fits(entry: Entry, tree: Path) -> bool:
     return True
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", sample(range(12), 3))
 def test_generated_layers(compare: Compare, tmp_path: Path, seed: int) -> None:
     random, tree = Random(seed), tmp_path / "tree"
     tree.mkdir()

@@ -1,6 +1,6 @@
 """Patroni uses etcdlite as its store through both etcd APIs, and survives the loss of an etcd member.
 
-The same test runs on the real etcd.
+A run tests one API. With HARDWAY_LONG=1 it tests both, and also the real etcd.
 """
 
 from __future__ import annotations
@@ -16,10 +16,11 @@ import pytest
 from tests.etcdlite.server import members, patroni
 from tests.etcdlite.server.patroni import Chroot, Patroni
 from tests.support.polling import poll
+from tests.support.seeds import IS_LONG, sample
 
-pytestmark = [pytest.mark.needs("root", "patroni-image"), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.needs("root", "patroni-image"), pytest.mark.minutes(3), pytest.mark.timeout(600)]
 
-STORES = ["etcdlite", pytest.param("etcd", marks=pytest.mark.needs("etcd>=3.5"))]
+STORES = ["etcdlite", *([pytest.param("etcd", marks=pytest.mark.needs("etcd>=3.5"))] if IS_LONG else [])]
 
 
 @pytest.fixture(scope="module")
@@ -54,7 +55,7 @@ def raft_leader(etcds: Sequence[members.MemberProcess]) -> members.MemberProcess
 
 
 @pytest.mark.parametrize("kind", STORES)
-@pytest.mark.parametrize("api", ["etcd", "etcd3"], ids=["v2", "v3"])
+@pytest.mark.parametrize("api", sample(["etcd", "etcd3"], 1))
 def test_patroni_survives_the_loss_of_an_etcd_member(
     chroot: Chroot, tmp_path: Path, api: str, kind: str
 ) -> None:

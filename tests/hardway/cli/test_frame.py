@@ -1,6 +1,7 @@
 """Each command of the parser, while the cluster is busy, with a signal at each step, and on a full disk.
 
 A new command is covered without an entry here, unless it has required operands or takes no lock.
+Signals and a full disk take many runs of a command, so they get a sample of the commands.
 """
 
 from __future__ import annotations
@@ -32,10 +33,12 @@ from tests.deploy.machines import Machines
 from tests.hardway.cli import mishaps
 from tests.hardway.cli.mishaps import Disk, Outcome
 from tests.support import privatemachine
+from tests.support.seeds import sample
 
 __all__ = ["old"]
 pytestmark = [
     pytest.mark.slow,
+    pytest.mark.minutes(2),
     pytest.mark.needs("root"),
     pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning"),
 ]
@@ -112,6 +115,10 @@ def _cases() -> Iterator[tuple[str, str]]:
             yield from ((kind, name) for kind in kinds or ["bare" if command.name == "bare" else "local"])
 
 
+EACH_COMMAND = pytest.mark.parametrize("world", list(_cases()), ids=" ".join, indirect=True)
+SOME_COMMANDS = pytest.mark.parametrize("world", sample(_cases(), 16), ids=" ".join, indirect=True)
+
+
 @dataclass(frozen=True)
 class World:
     """A cluster of one kind, and one command for it."""
@@ -166,7 +173,7 @@ def inputs(old: Old, tmp_path_factory: pytest.TempPathFactory) -> Path:
     return root
 
 
-@pytest.fixture(params=list(_cases()), ids=" ".join)
+@pytest.fixture
 def world(request: pytest.FixtureRequest, old: Old, inputs: Path, tmp_path: Path) -> Iterator[World]:
     kind, name = request.param
     with privatemachine.entered(tmp_path) as machine:
@@ -182,6 +189,7 @@ def world(request: pytest.FixtureRequest, old: Old, inputs: Path, tmp_path: Path
         yield World(disk, hosts, name, ["--state", str(disk.state), *shlex.split(line)])
 
 
+@EACH_COMMAND
 def test_a_busy_cluster_refuses_a_change_before_any_side_effect(world: World) -> None:
     with world.lock():
         before = world.disk.files()
@@ -197,6 +205,7 @@ def fault_steps() -> set[str]:
     return set()
 
 
+@SOME_COMMANDS
 def test_a_signal_at_any_step_leaves_nothing_unfinished(world: World, fault_steps: set[str]) -> None:
     usual = world.run()
     complete = world.disk.outputs()
@@ -222,6 +231,7 @@ def test_a_signal_at_any_step_leaves_nothing_unfinished(world: World, fault_step
             assert left == set(), step
 
 
+@SOME_COMMANDS
 def test_a_full_disk_is_named_and_leaves_nothing_unfinished(world: World) -> None:
     usual = world.run()
     complete = world.disk.outputs()

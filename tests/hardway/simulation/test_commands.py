@@ -17,6 +17,7 @@ from hardway.cli import app
 from hardway.simulation import faults
 from tests.hardway.console import contrast
 from tests.hardway.console.webdriver import chromium
+from tests.support.seeds import sample
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -110,12 +111,16 @@ def test_options_of_simulations_are_refused_for_a_real_cluster(
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
-    [
-        each.name
-        for each in schema.shipped()
-        if not (faults.why_not_simulated(each) or each.needs_two_versions)
-    ],
+    sample(
+        [
+            each.name
+            for each in schema.shipped()
+            if not (faults.why_not_simulated(each) or each.needs_two_versions)
+        ],
+        3,
+    ),
 )
+@pytest.mark.minutes(3)
 def test_a_shipped_scenario_passes(tmp_path: Path, name: str) -> None:
     assert "0 violations in 1 scenario" in chaos(tmp_path, f"run {name} --simulate")
 

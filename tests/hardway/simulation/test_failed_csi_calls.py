@@ -9,6 +9,7 @@ from hardway.simulation.cluster import simulate
 from hardway.simulation.storage import objects
 from hardway.simulation.storage.driver import Failure
 from kubeclient.resources import NODES, PERSISTENTVOLUMECLAIMS, PODS, STORAGECLASSES, VOLUMEATTACHMENTS
+from tests.support.seeds import sample
 
 MOUNTING = ("ControllerPublishVolume", "NodeStageVolume", "NodePublishVolume")
 UNMOUNTING = ("NodeUnpublishVolume", "NodeUnstageVolume", "ControllerUnpublishVolume")
@@ -96,7 +97,7 @@ async def leftovers(client):
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("failure", Failure)
+@pytest.mark.parametrize("failure", sample(Failure, 1))
 @pytest.mark.parametrize(
     "victim",
     [None, ("worker-0", "kubelet"), ("controller-0", "controllers")],

@@ -13,6 +13,7 @@ from hardway.chaos.scenarios import schema
 from hardway.simulation.faults import SIMULATED
 from tests.hardway.chaos.scenarios.generate import generate
 from tests.support.launcher import ROOT
+from tests.support.seeds import sample
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -35,7 +36,9 @@ def test_the_files_have_each_fault_target_and_expectation() -> None:
     assert {name for scenario in scenarios for name in scenario.expect} == schema.ASKED.keys()
 
 
-@pytest.mark.parametrize("seeds", ["1-3", pytest.param("1-10", marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "seeds", ["1-3", *(pytest.param(str(seed), marks=pytest.mark.slow) for seed in sample(range(4, 11), 2))]
+)
 def test_a_healthy_cluster_is_not_accused(seeds: str) -> None:
     assert simulate(seeds, code=0).endswith("failed: none\n")
 
@@ -43,11 +46,14 @@ def test_a_healthy_cluster_is_not_accused(seeds: str) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "check"),
-    [
-        ("190 --bug stale-reads --clients-only", "linearizable"),
-        ("11 --bug no-quorum", "Raft commits"),
-        ("1-2 --bug old-logs", "Raft elections"),
-    ],
+    sample(
+        [
+            ("190 --bug stale-reads --clients-only", "linearizable"),
+            ("11 --bug no-quorum", "Raft commits"),
+            ("1-2 --bug old-logs", "Raft elections"),
+        ],
+        1,
+    ),
 )
 def test_a_broken_etcd_is_found(options: str, check: str) -> None:
     assert f"VIOLATED  {check}" in simulate(*options.split(), code=1)

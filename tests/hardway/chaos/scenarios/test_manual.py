@@ -14,6 +14,7 @@ import pytest
 from hardway.chaos.scenarios import schema
 from hardway.simulation import faults
 from tests.support.launcher import ROOT
+from tests.support.seeds import sample
 
 # From its `name` to the end of its block, which is fenced, indented, or a here-document.
 FILE = re.compile(r"(?m)^( *)name: \S+.*\n\1title: .*\n(?:\1(?!```|END$|EOF$).+\n)+")
@@ -65,7 +66,7 @@ def test_it_is_valid(name: str, tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("name", FILES)
+@pytest.mark.parametrize("name", sample(FILES, 1))
 def test_it_passes(name: str, tmp_path: Path) -> None:
     (tmp_path / "scenario.yaml").write_text(FILES[name])
     (tmp_path / "shop.yaml").write_text(SHOP)

@@ -11,8 +11,9 @@ import pytest
 from hardway.chaos.scenarios import schema
 from tests.hardway.chaos.scenarios.undeclared import CASES, MOMENTS
 from tests.support.launcher import ROOT
+from tests.support.seeds import IS_LONG, sample
 
-LONG = pytest.mark.needs("HARDWAY_LONG=1")
+RUNS = [(case, moment) for case in CASES for moment in ((*MOMENTS, "never") if IS_LONG else ["middle"])]
 
 
 def test_each_expectation_has_a_case() -> None:
@@ -21,10 +22,7 @@ def test_each_expectation_has_a_case() -> None:
 
 @pytest.mark.slow
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize(
-    "moment", [each if each == "middle" else pytest.param(each, marks=LONG) for each in (*MOMENTS, "never")]
-)
-@pytest.mark.parametrize("case", CASES)
+@pytest.mark.parametrize(("case", "moment"), sample(RUNS, 2))
 def test_only_the_outage_is_a_violation(case: str, moment: str) -> None:
     command = [sys.executable, "-m", "tests.hardway.chaos.scenarios.undeclared", case, moment]
     said = subprocess.check_output(command, cwd=ROOT, env={**os.environ, "PYTHONHASHSEED": "0"}, text=True)
