@@ -91,6 +91,7 @@ def fitted(content: Content, topology: Topology, kept: Collection[str] = ()) -> 
         [host.name for host in topology.nodes],
         renamed,
         None if topology.on_machines else _takes_pods(stored),
+        topology.shares,
     )
     etcd.change_objects(
         content.snapshot, placement.changed | _interrupted(stored | placement.changed), keyring

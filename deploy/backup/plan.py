@@ -6,13 +6,15 @@ import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import PurePosixPath
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy.advice import hardway
 from deploy.backup.archive import IMAGES, VOLUMES, About
-from deploy.inventory import volumes
+from deploy.inventory import places, volumes
 from deploy.inventory.volumes import STORED_PODS, STORED_VOLUMES, SYSTEM, format_names, host_of, title_of
+from deploy.topology.model import Share
 from ociimage.reference import full_name
 
 
@@ -33,6 +35,7 @@ def place(
     workers: Sequence[str],
     renamed: Mapping[str, str] | None = None,
     takes_pods: Callable[[str, str], bool] | None = None,
+    shares: Sequence[Share] = (),
 ) -> Placement:
     """Assign the default StorageClass's volumes to workers. `saved` lists the backed-up volumes by host."""
     ours = {
@@ -49,7 +52,11 @@ def place(
             continue
         if placement.hosts[host] != host:
             placement.changed[key] = volumes.moved(volume, placement.hosts[host])
-        if o.name(volume) not in saved.get(host, ()):
+        path = PurePosixPath(places.PROVISIONED, o.name(volume))
+        if share := next((each for each in shares if each.covers(placement.hosts[host], path)), None):
+            content = f"what is in the machine's folder {share.folder}"
+            placement.gone.append(f"{title_of(volume)}: its data; the volume has {content}")
+        elif o.name(volume) not in saved.get(host, ()):
             placement.empty.setdefault(placement.hosts[host], []).append(o.name(volume))
             placement.gone.append(f"{title_of(volume)}: its data; the volume is empty")
     for host in sorted(

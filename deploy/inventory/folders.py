@@ -61,7 +61,7 @@ class Inventory:
                 yield f"{volume.title}: its data is on {volume.host}, which is not a worker of the cluster"
             elif not volume.is_dispensable:
                 found = (self.place(volume, host) for host in self._hosts_of(volume, hosts))
-                reasons = (each.reason for each in found if each.is_in_a_share or not volume.is_provisioned)
+                reasons = (each.reason for each in found if each.is_users_folder or not volume.is_provisioned)
                 if reason := next(filter(None, reasons), ""):
                     yield f"{volume.title}: its data is in {volume.path}, {reason}"
 

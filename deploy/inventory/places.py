@@ -38,8 +38,8 @@ class Place:
     folder: PurePosixPath | None = None
     reason: str = ""
     is_in_memory: bool = False
-    is_shared: bool = False
-    is_in_a_share: bool = False  # of the topology's `shares`
+    is_shared: bool = False  # every host sees the same files there
+    is_users_folder: bool = False  # it is in one of the topology's `shares`
 
 
 @lru_cache(maxsize=1024)  # the same hundred paths are looked up for every host
@@ -72,9 +72,9 @@ def find(topology: Topology, state: State, host: str, given: str) -> Place:
         return Place(reason="which is one of the machine's own folders")
     path = _resolved(state.host(host), PurePosixPath("/", given))
     for share in topology.shares:
-        if path.is_relative_to(share.at) and (host in share.hosts or not share.hosts):
+        if share.covers(host, path):
             reason = f"which is the machine's folder {share.folder}"
-            return Place(reason=reason, is_shared=True, is_in_a_share=True)
+            return Place(reason=reason, is_shared=True, is_users_folder=True)
     if path.is_relative_to(SHARED_DIRECTORY):
         return Place(reason="which all nodes share", is_shared=True)
     if _is_of_the_kernel(Path(path)):

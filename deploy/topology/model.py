@@ -6,7 +6,7 @@ import hashlib
 import ipaddress
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import Any
 
 from componentbase import wellknown
@@ -203,6 +203,9 @@ class Share:
     at: str
     writable: bool = False
     hosts: tuple[str, ...] = ()
+
+    def covers(self, host: str, path: PurePosixPath) -> bool:
+        return path.is_relative_to(self.at) and (host in self.hosts or not self.hosts)
 
 
 @dataclass(frozen=True)

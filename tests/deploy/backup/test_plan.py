@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
 from apimachinery.objects import Object
 from deploy.backup import plan
 from deploy.backup.archive import FORMAT, About
+from deploy.inventory import places
+from deploy.topology.model import Share
 from tests.deploy.backup.objects import volume
 
 
@@ -22,6 +26,16 @@ def test_the_volumes_of_a_missing_host_go_together_to_the_emptiest() -> None:
     assert found.changed == stored(volume("pvc-b", "w1"), volume("pvc-c", "w1"), volume("pvc-d", "w0"))
     assert found.empty == {"w1": ["pvc-c"]}
     assert found.gone == ["claim default/of-pvc-c: its data; the volume is empty"]
+
+
+@pytest.mark.parametrize("saved", [set(), {"pvc-a"}], ids=["not in the backup", "in the backup"])
+def test_a_volume_in_a_folder_of_the_machine_is_neither_called_empty_nor_restored(saved: set[str]) -> None:
+    objects = stored(volume("pvc-a", "w0"), volume("pvc-b", "w1"))
+    shares = [Share(Path("/srv/data"), places.PROVISIONED, hosts=("w0",))]
+    assert plan.place(objects, {"w0": saved}, ["w0", "w1"], shares=shares).gone == [
+        "claim default/of-pvc-a: its data; the volume has what is in the machine's folder /srv/data",
+        "claim default/of-pvc-b: its data; the volume is empty",
+    ]
 
 
 def test_volumes_without_a_place_are_listed() -> None:
