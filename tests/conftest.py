@@ -154,23 +154,6 @@ def run_folder(short_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return folder
 
 
-@pytest.fixture(autouse=True)
-def _debug_logs() -> Iterator[None]:
-    """Every log call builds and formats its record. A daemon's own set-up of logging ends with its test."""
-    root = logging.getLogger()
-    handlers = list(root.handlers)
-    root.setLevel(logging.DEBUG)
-    yield
-    root.handlers[:] = [handler for handler in root.handlers if handler in handlers]
-
-
-@pytest.fixture(autouse=True)
-def _default_cluster_in_advice() -> Iterator[None]:
-    """A command selects its cluster for the whole process, which here runs the next test too."""
-    yield
-    advice.select(advice.Cluster())
-
-
 @pytest.fixture(autouse=True, scope="module")
 def _clock_is_put_back() -> Iterator[None]:
     """A file fails if it leaves a replaced clock behind, as two patches do that end in the wrong order.
@@ -216,37 +199,40 @@ def _forget_series() -> Iterator[None]:
             getattr(module, cache).cache_clear()
 
 
-@pytest.fixture(scope="session")
-def _blocking_calls() -> Iterator[list[str]]:
-    found: list[str] = []
-    with pytest.MonkeyPatch.context() as patch:
-        blocking.watch(patch, found)
-        yield found
-
-
-@pytest.fixture(autouse=True)
-def _free_loop(_blocking_calls: list[str]) -> Iterator[None]:
-    """A test fails if the product blocks an event loop in it."""
-    yield
-    places = sorted(set(_blocking_calls))
-    _blocking_calls.clear()
-    assert not places, "the event loop was blocked"
-
-
 @pytest.fixture(scope="session", autouse=True)
-def _refused_addresses() -> Iterator[list[str]]:
-    found: list[str] = []
+def _forbidden_calls() -> Iterator[tuple[list[str], list[str]]]:
+    """The places where the product has blocked an event loop, and the machine's addresses that were tried."""
+    places: list[str] = []
+    addresses: list[str] = []
     with pytest.MonkeyPatch.context() as patch:
-        egress.watch(patch, found)
-        yield found
+        egress.watch(patch, addresses)
+        blocking.watch(patch, places)
+        yield places, addresses
 
 
 @pytest.fixture(autouse=True)
-def _no_egress(_refused_addresses: list[str]) -> Iterator[None]:
-    """A test fails if it tries to reach the machine's network, even if the product handles the error."""
+def _rules_for_each_test(
+    request: pytest.FixtureRequest, _forbidden_calls: tuple[list[str], list[str]]
+) -> Iterator[None]:
+    """A test fails after a forbidden call, even if the product has handled the error.
+
+    This is one fixture because each further one costs a run of all tests several seconds.
+    """
+    root = logging.getLogger()
+    handlers = list(root.handlers)
+    if root.level != logging.DEBUG:  # so that every log call builds and formats its record
+        root.setLevel(logging.DEBUG)
     yield
-    addresses = sorted(set(_refused_addresses))
-    _refused_addresses.clear()
+    filters = {each for mark in request.node.iter_markers("filterwarnings") for each in mark.args}
+    if filters & {"ignore", "ignore::ResourceWarning"}:
+        gc.collect()  # or the warnings about this test's leaks would fail a later test
+    # A daemon sets up logging, and a command selects its cluster, for the whole process.
+    root.handlers[:] = [handler for handler in root.handlers if handler in handlers]
+    advice.select(advice.Cluster())
+    places, addresses = (sorted(set(found)) for found in _forbidden_calls)
+    for found in _forbidden_calls:
+        found.clear()
+    assert not places, "the event loop was blocked"
     assert not addresses, "the test tried to reach the machine's network"
 
 
@@ -259,12 +245,3 @@ def pytest_unconfigure(config: pytest.Config) -> None:
     for top in config.rootpath.iterdir():
         if top.name != ".state":
             invoker.give_back(top, SUDOER, "*" if top.name == ".venv" else "__pycache__")
-
-
-@pytest.fixture(autouse=True)
-def _ignored_leaks_end_with_their_test(request: pytest.FixtureRequest) -> Iterator[None]:
-    """Collect the garbage of a test that ignores ResourceWarning, or the warnings would fail a later test."""
-    yield
-    filters = {each for mark in request.node.iter_markers("filterwarnings") for each in mark.args}
-    if filters & {"ignore", "ignore::ResourceWarning"}:
-        gc.collect()

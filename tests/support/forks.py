@@ -241,6 +241,8 @@ class _Sender:
         self._connection.send(nodeid)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if report.when == "setup" and report.passed:
+            return
         config = self._config
         data = config.hook.pytest_report_to_serializable(config=config, report=report)
         # The main process keeps all reports, and shows no output of a test that has passed.
