@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -29,6 +30,7 @@ FOLDERS = {
 MIXED_FOLDERS = ("real/control/", "real/parity/", "real/slips/")
 """These comparisons also run without the real daemons, so only the marks of a test say its part."""
 IN_A_FOLDER_TIMEOUT = 900
+_FILE_MARK = re.compile(rf"^pytestmark = \[?\s*pytest\.mark\.({'|'.join(PARTS)})\b", re.MULTILINE)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -56,14 +58,18 @@ def part_of(item: pytest.Item) -> str:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """A run of some parts need not import a file of those folders, unless it has the mark of a selection."""
+    """Skip the import of a file whose folder or `pytestmark` shows that the run wants none of its tests."""
     wanted = set(config.getoption("part") or ())
     if not wanted or wanted - {"quick", "medium", *SELECTIONS}:
         return None  # False would overrule pytest's own reasons, such as --ignore
-    if collection_path.suffix != ".py" or not _of_folder(collection_path):
+    if collection_path.suffix != ".py":
         return None
     source = collection_path.read_text()
-    return None if any(f"mark.{name}" in source for name in wanted & SELECTIONS.keys()) else True
+    if any(f"mark.{name}" in source for name in wanted & SELECTIONS.keys()):
+        return None
+    # A mark can make a test of any file medium, but no mark makes it quick.
+    is_skipped = _of_folder(collection_path) or (wanted <= {"quick", "core"} and _FILE_MARK.search(source))
+    return True if is_skipped else None
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
