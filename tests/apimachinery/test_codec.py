@@ -53,6 +53,7 @@ def written(draw: st.DrawFn, depth: int = 3) -> str:
     return "{" + ",".join(pairs) + "}"
 
 
+@pytest.mark.medium
 @given(written())
 @settings(max_examples=500)
 def test_every_key_given_twice_is_found_however_it_is_written(text: str) -> None:
@@ -123,6 +124,7 @@ def test_yaml_as_editors_save_it() -> None:
         assert codec.parse_yaml(text.removeprefix("\ufeff").encode("utf-16"))[0] == {"a": "\u00fc", "b": "c"}
 
 
+@pytest.mark.medium
 @given(
     st.recursive(
         st.text(max_size=5) | st.integers(-(2**63), 2**63) | st.sampled_from(["y", "1e3", "010", "~", "0o7"]),

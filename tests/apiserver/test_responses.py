@@ -9,6 +9,8 @@ import pytest
 from tests.apiserver import exchanges
 from tests.apiserver.harness import Harness, run
 
+pytestmark = pytest.mark.medium
+
 
 @pytest.mark.parametrize("table", sorted(exchanges.TABLES.glob("*.jsonl")), ids=lambda table: table.stem)
 def test_responses(table: Path) -> None:

@@ -65,6 +65,7 @@ def test_each_kubeadm_has_a_kubelet_if_we_can_emulate_it(repositories: apt.Repos
         assert repositories.find(absent) is None
 
 
+@pytest.mark.medium
 @pytest.mark.needs("apt-get")
 @pytest.mark.parametrize("suffix", ["asc", "gpg"])
 @pytest.mark.parametrize("is_from_earlier_release", [False, True])

@@ -26,7 +26,7 @@ from pki import kubeconfig
 from tests.apiserver import devserver
 from tests.deploy import archives
 
-pytestmark = pytest.mark.medium
+pytestmark = pytest.mark.slow
 HUB, KUBERNETES = layout.REGISTRY_NAMES
 NGINX = "library/nginx/manifests"
 

@@ -8,6 +8,8 @@ import sys
 
 import pytest
 
+pytestmark = pytest.mark.medium
+
 # It prints the setting at the moment at which grpcio reads it.
 WATCHED_IMPORT = """\
 import importlib, os, sys

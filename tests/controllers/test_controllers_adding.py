@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from apiserver.auth import controllerpolicy, policy
 from controllers.accounttokens import TokensController
 from controllers.registry import CONTROLLERS
 from tests.support import adding
+
+pytestmark = pytest.mark.medium
 
 
 def test_one_file_and_one_line(tmp_path: Path) -> None:

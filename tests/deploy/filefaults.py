@@ -42,8 +42,8 @@ class Round(NamedTuple):
 
 DEEP = [pytest.mark.slow, pytest.mark.timeout(900)]  # such a round runs its command hundreds of times
 ROUNDS = [
-    pytest.param(Round(0), id="0"),
-    *(pytest.param(Round(first), id=str(first), marks=pytest.mark.medium) for first in (1, 2)),
+    pytest.param(Round(0), id="0", marks=pytest.mark.medium),
+    *(pytest.param(Round(first), id=str(first), marks=pytest.mark.slow) for first in (1, 2)),
     *(pytest.param(Round(first, True), id=f"deep{first}", marks=DEEP) for first in sample(range(3), 1)),
 ]
 

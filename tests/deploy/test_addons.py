@@ -79,6 +79,7 @@ def test_a_missing_value_is_an_error() -> None:
         addons.load("20-cluster-dns", {"CLUSTER_DNS": "x", "CLUSTER_DOMAIN": "y"})
 
 
+@pytest.mark.medium
 def test_other_addons_find_what_they_import_in_the_image_of_cluster_dns() -> None:
     """The image contains only the modules that cluster DNS imports. Other add-ons run from it, too."""
     root = Path(python.__file__).resolve().parents[2]

@@ -24,6 +24,8 @@ from tests.deploy.bringup.stubhosts import Lines
 from tests.support import memoryapi
 from tests.support.polling import poll
 
+pytestmark = pytest.mark.medium
+
 DNS = "/apis/apps/v1/namespaces/kube-system/deployments/clusterdns"
 ROLE = "/apis/rbac.authorization.k8s.io/v1/clusterroles/dns?fieldManager=x"
 

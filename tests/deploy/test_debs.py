@@ -18,7 +18,7 @@ from deploy.system.debs import DebError
 from deploy.system.packages import Package, Way
 from tests.programs import pins
 
-pytestmark = [pytest.mark.medium, pytest.mark.needs("apt")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("apt")]
 
 DEPENDS = {
     "web": "libweb1 (>= 1), helper",

@@ -123,6 +123,7 @@ def test_default_routes_and_own_addresses_are_no_overlap() -> None:
     assert doctor.overlaps(load(TOPOLOGIES / "lab.yaml"), [*routes, {"dst": "172.17.0.0/16"}]) == []
 
 
+@pytest.mark.medium
 @pytest.mark.needs("root")
 def test_doctor_names_a_range_that_a_vpn_uses(tmp_path: Path) -> None:
     script = """ip link add vpn0 type veth peer name far; ip link set vpn0 up

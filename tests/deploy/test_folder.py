@@ -16,6 +16,8 @@ from ociimage.files import opened
 from ociimage.layout import read_images
 from tests.deploy import archives
 
+pytestmark = pytest.mark.medium
+
 SITE = ("site", "--as", "site:1")
 PLAIN = (*SITE, "--base", "busybox", "--to", "/www")
 

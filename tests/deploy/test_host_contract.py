@@ -24,16 +24,18 @@ from tests.support.polling import poll
 TIMEOUT = 600
 pytestmark = pytest.mark.timeout(TIMEOUT)
 
-IN_CI = [pytest.mark.medium, pytest.mark.needs("root", "ip", "nsenter")]
+IN_NAMESPACES = pytest.mark.needs("root", "ip", "nsenter")
 MARKS = {
     "fake": [],
+    "simulated": [pytest.mark.medium, IN_NAMESPACES],
+    **dict.fromkeys(("lab00", "machine", "bare"), (pytest.mark.slow, IN_NAMESPACES)),
     "real-machine": [pytest.mark.cluster, pytest.mark.needs("root", "systemd", tree.SSHD, "ssh")],
     "real-bare": [pytest.mark.cluster, pytest.mark.needs("root")],
 }
 DEADLINE = 60
 
 
-@pytest.fixture(scope="module", params=[pytest.param(kind, marks=MARKS.get(kind, IN_CI)) for kind in KINDS])
+@pytest.fixture(scope="module", params=[pytest.param(kind, marks=MARKS[kind]) for kind in KINDS])
 def sample(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sample]:
     with KINDS[request.param](tmp_path_factory.mktemp("host")) as made:
         yield made

@@ -34,7 +34,7 @@ from tests.support.polling import poll
 from tests.support.privatemachine import PrivateMachine, skipped_sleeps
 
 pytestmark = [
-    pytest.mark.medium,
+    pytest.mark.slow,
     pytest.mark.needs("root", "ip", "nsenter"),
     pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning"),
 ]

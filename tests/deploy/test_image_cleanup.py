@@ -25,7 +25,7 @@ from tests.deploy.fakectr import Workers
 from tests.support import memoryapi
 from tests.support.polling import poll
 
-pytestmark = pytest.mark.medium
+pytestmark = pytest.mark.slow
 BOTH = ("one", "two")
 
 

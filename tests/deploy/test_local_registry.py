@@ -30,6 +30,8 @@ from tests.support import skopeo
 from tests.support.ports import free_port
 from tests.support.sockets import short_folder
 
+pytestmark = pytest.mark.medium
+
 TOPOLOGY: dict[str, Any] = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
 LOOPBACK = IPv4Network("127.0.0.0/8")
 BLOB = b"content"

@@ -41,7 +41,7 @@ from tests.deploy.machinetopology import DOCUMENT, FAR, GOOD
 from tests.support.memoryapi import Server
 from tests.support.privatemachine import PrivateMachine
 
-pytestmark = [pytest.mark.medium, pytest.mark.needs("root")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("root")]
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 # Each machine is a folder of /run/machines. It responds with the content of its files.
 SSH = f"""

@@ -38,6 +38,8 @@ from pki import layout
 from tests.deploy.machinetopology import DOCUMENT, FAR, GOOD, HOSTS, NETWORK, VALUES
 from tests.support import netns
 
+pytestmark = pytest.mark.medium
+
 
 def test_the_address_of_a_machine_is_that_of_its_url() -> None:
     assert [host.address for host in FAR.hosts] == ["10.0.0.10", "10.0.0.11", "10.0.0.20", "10.0.0.30"]

@@ -20,6 +20,8 @@ from deploy.plan.state import State
 from tests.deploy import filefaults
 from tests.deploy.backup.objects import volume
 
+pytestmark = pytest.mark.medium
+
 HOST = "hosts/worker-0"
 MOVES = {name: Move.of(volume(name, "old"), "old", "worker-0", name, name) for name in ("moved", "waiting")}
 MOVES_OF_FORMAT_1 = [

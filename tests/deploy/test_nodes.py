@@ -19,7 +19,7 @@ from deploy.images.load import Loader
 from tests.deploy import archives
 from tests.deploy.fakectr import Worker, Workers
 
-pytestmark = pytest.mark.medium
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture

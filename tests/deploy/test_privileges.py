@@ -28,7 +28,7 @@ from pki.kubeconfig import build, dump
 from tests.deploy import archives, rootlesslock
 from tests.deploy.bringup.stubhosts import TemporaryState
 
-pytestmark = pytest.mark.needs("root")
+pytestmark = [pytest.mark.medium, pytest.mark.needs("root")]
 
 USER, STRANGER = 61001, 61002
 SECRETS = ("pki/admin.kubeconfig", "hosts/worker-0/var-log/kubelet.log")

@@ -27,7 +27,7 @@ from tests.support import pushing
 from tests.support.ports import free_port
 from tests.support.sockets import short_folder
 
-pytestmark = pytest.mark.medium
+pytestmark = pytest.mark.slow
 ACCEPT = {"Accept": f"{MANIFEST}, {INDEX}"}
 
 

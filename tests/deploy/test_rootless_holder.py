@@ -13,6 +13,8 @@ import pytest
 
 from deploy.system import namespaces, polling, preflight, proctitle, rootless
 
+pytestmark = pytest.mark.medium
+
 KINDS = ("user", "mnt", "pid", "ipc", "net")
 
 

@@ -34,6 +34,8 @@ from pki import layout
 from pki.clock import utc_now
 from tests.deploy.fakesupervisor import Supervisor
 
+pytestmark = pytest.mark.medium
+
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 PODS = replace(TOPOLOGY, control_plane="pods")
 MACHINE = Machine(restrict_oom=True)

@@ -40,6 +40,7 @@ def test_a_misspelt_tag_is_unknown(name: str, tags: str, unknown: str) -> None:
     assert [tag for tag in f"{tags} {unknown}".split() if substitutes.has(name, tag)] == tags.split()
 
 
+@pytest.mark.slow
 @pytest.mark.needs("root")
 @pytest.mark.parametrize(
     ("name", "script", "words"),

@@ -31,6 +31,8 @@ from tests.deploy.archives import oci, tar
 from tests.kubelet.registry import Content, serving
 from tests.support.ports import free_port
 
+pytestmark = pytest.mark.medium
+
 NAME = "hub.example"  # stands for docker.io, so that no test can ask the real one
 NGINX = "hardway/substitutes/nginx"
 

@@ -19,7 +19,7 @@ from hardway.testing.http import Api, ApiError
 from pki.ca import Authority, key_pem
 from tests.support.ports import free_port
 
-pytestmark = [pytest.mark.medium, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 SECONDS = 100  # for busy machines
 
 
@@ -48,7 +48,6 @@ def test_the_programs_are_complete(assets: Path, tmp_path: Path) -> None:
     assert "--insecure-port" not in helped.stdout + helped.stderr  # otherwise envtest sets it
 
 
-@pytest.mark.slow
 def test_a_suite_runs_with_the_programs_and_the_proxy(tmp_path: Path) -> None:
     suite = (
         "import os, urllib.request; os.stat(os.environ['KUBEBUILDER_ASSETS'] + '/etcd'); "
@@ -90,7 +89,6 @@ def test_our_setup_envtest_wins_over_that_of_a_makefile(
     assert printed == f"{folder}/setup-envtest kept\n"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("wrapper", [[], [sys.executable, "-m", "hardway", "envtest", "--"]])
 def test_a_refusal_is_shown_though_the_suite_discards_it(
     assets: Path, tmp_path: Path, wrapper: list[str]

@@ -216,7 +216,7 @@ steps:
 """
 
 
-@pytest.mark.medium
+@pytest.mark.slow
 @pytest.mark.timeout(300)
 def test_the_command_finds_a_duplicate_after_a_lost_response(tmp_path, capsys):
     (tmp_path / "s.yaml").write_text(ONE_ORDER)

@@ -12,7 +12,7 @@ import pytest
 
 from hardway.testing import Died, Namespace, eventually, waiting
 
-pytestmark = [pytest.mark.medium, pytest.mark.filterwarnings("ignore")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 HANDLER = "import kopf, k_calls\n{}\n@kopf.on.startup()\ndef start(**_):\n    k_calls.made.append({!r})\n"
 FILES = {
     "k_calls.py": "made = []",

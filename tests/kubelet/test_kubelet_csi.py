@@ -31,6 +31,8 @@ from tests.kubelet.mounts import in_own_mounts_without_fork
 from tests.kubelet.world import NODE, World
 from tests.support.sockets import short_folder
 
+pytestmark = pytest.mark.medium
+
 CSI_NODE = "/apis/storage.k8s.io/v1/csinodes/worker-0"
 DRIVER = f"/apis/storage.k8s.io/v1/csidrivers/{NAME}"
 ATTACHMENTS = "/apis/storage.k8s.io/v1/volumeattachments"

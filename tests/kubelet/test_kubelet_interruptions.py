@@ -22,6 +22,8 @@ from kubelet.runtime import interrupted
 from tests.kubelet import world as worlds
 from tests.kubelet.world import World
 
+pytestmark = pytest.mark.medium
+
 Play = Callable[..., None]
 PATH = "/api/v1/namespaces/default/pods/p"
 DEAF, DEAF_WITH_A_CHILD, LISTENING = 1, 2, 3  # as pids

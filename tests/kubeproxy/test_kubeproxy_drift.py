@@ -22,7 +22,7 @@ from kubeproxy.rules import RuleSet
 from tests.kubeproxy import policies
 from tests.kubeproxy.network import NODE_IP, ONE, SETTINGS, TWO, Network, compiled
 
-pytestmark = pytest.mark.needs("root", "nft")
+pytestmark = [pytest.mark.medium, pytest.mark.needs("root", "nft")]
 
 # Neighbours and ranges inside others, which nft joins.
 RANGES = ["0.0.0.0/0", "192.0.2.0/25", "192.0.2.128/25", "192.0.2.128/26", "192.0.2.7/32", "198.51.100.1/32"]

@@ -16,6 +16,8 @@ from componentbase.tracing.config import Config
 from componentbase.tracing.sdk import Recorder
 from tests.support.needs import ROOT
 
+pytestmark = pytest.mark.medium
+
 FILES = {
     "conftest.py": """
 import os, pytest

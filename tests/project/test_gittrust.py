@@ -49,7 +49,7 @@ def test_git_accepts_only_the_checkout_of_the_sudoer(
     assert not git("-C", checkout, "log")
 
 
-@pytest.mark.medium
+@pytest.mark.slow
 @pytest.mark.parametrize("checkout", ["my checkout"], indirect=True)
 def test_a_run_under_sudo_trusts_its_checkout(checkout: Path) -> None:
     (checkout / "test_a.py").write_text(USES_GIT)

@@ -14,7 +14,7 @@ import pytest
 from tests.support import tempfolders
 from tests.support.needs import ROOT
 
-pytestmark = pytest.mark.medium
+pytestmark = pytest.mark.slow
 FIXTURES = """
 import pytest
 

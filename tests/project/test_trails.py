@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import httpx
+import pytest
 
 from apiserver.storage import transform
 from apiserver.storage.etcd import EtcdStore
@@ -30,6 +31,8 @@ from tests.apiserver.rest.watchers import TABLE, connected
 from tests.etcdlite.consensus import harness as consensus
 from tests.etcdlite.server import members
 from tests.support.trails import ROOT, Ran, not_run, recording
+
+pytestmark = pytest.mark.medium
 
 ETCD_WRITE = "A write to etcd"
 

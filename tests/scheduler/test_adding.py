@@ -7,7 +7,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.support import adding
+
+pytestmark = pytest.mark.medium
 
 
 def test_one_file_and_one_line(tmp_path: Path) -> None:

@@ -21,6 +21,8 @@ from tests.scheduler.generator import build
 from tests.scheduler.objects import node, pod
 from tests.support.seeds import seeds
 
+pytestmark = pytest.mark.medium
+
 
 def test_the_reference_has_every_default_scorer() -> None:
     weights = {name: weight for name, (_, weight) in PLUGINS.items() if weight}

@@ -17,6 +17,8 @@ from tests.scheduler.generator import build, random_node, random_pod
 from tests.scheduler.objects import node, pod
 from tests.support.seeds import seeds
 
+pytestmark = pytest.mark.medium
+
 
 def churn(rng: random.Random, columns: Columns, step: int) -> None:
     """Make one random change of the cluster."""

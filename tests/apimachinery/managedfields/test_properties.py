@@ -15,6 +15,8 @@ from apimachinery.managedfields import fieldset, manager, owners, types, walk
 from apimachinery.managedfields.manager import Write
 from apimachinery.objects import Object
 
+pytestmark = pytest.mark.medium
+
 CONFIG_MAP = types.of_kind("", "v1", "ConfigMap")
 NAMES = st.sampled_from(["a", "b", "c"])
 DATA = st.dictionaries(st.sampled_from(["k1", "k2", "k3", "k4"]), st.sampled_from(["1", "2"]), max_size=4)

@@ -12,6 +12,8 @@ from apiserver.request.user import User, service_account
 from tests.apiserver.harness import ByHeader, Harness, run
 from tests.apiserver.kinds.devicesteps import CLAIMS, SLICES
 
+pytestmark = pytest.mark.medium
+
 RBAC = "/apis/rbac.authorization.k8s.io/v1"
 MERGE = {"content-type": "application/merge-patch+json"}
 DEVICE = {"driver": "gpu.example", "pool": "n1", "device": "d"}

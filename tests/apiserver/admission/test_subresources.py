@@ -15,6 +15,8 @@ from tests.apiserver.admission.webhooks import register, webhook
 from tests.apiserver.auth.signingkey import signing
 from tests.apiserver.harness import PODS, Harness, harness, pod
 
+pytestmark = pytest.mark.medium
+
 ACCOUNTS = "/api/v1/namespaces/default/serviceaccounts"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 LABELS = {"app": "web"}

@@ -21,6 +21,8 @@ from tests.apiserver.harness import Harness, harness, run
 from tests.apiserver.storage.memory import MemoryStore
 from tests.support.families import both_families, translated
 
+pytestmark = pytest.mark.medium
+
 SERVICES = "/api/v1/namespaces/default/services"
 ROOT = "/apis/networking.k8s.io/v1"
 TABLE = {"accept": "application/json;as=Table;g=meta.k8s.io;v=v1"}

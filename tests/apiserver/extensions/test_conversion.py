@@ -26,6 +26,8 @@ from tests.apiserver.extensions.conversionwebhook import (
 from tests.apiserver.extensions.crds import CRDS, condition, until
 from tests.apiserver.harness import Harness, harness, run_on_virtual_time
 
+pytestmark = pytest.mark.medium
+
 KEY = f"{PREFIX}stable.example.com/endpoints/default/"
 
 

@@ -21,6 +21,8 @@ from tests.apiserver.extensions import crds
 from tests.apiserver.harness import DEFAULT_ACCOUNT, PODS, Harness, config_map, harness, pod
 from tests.apiserver.storage.memory import MemoryStore
 
+pytestmark = pytest.mark.medium
+
 DEFAULT = "/api/v1/namespaces/default"
 RBAC = "/apis/rbac.authorization.k8s.io/v1/namespaces/default"
 MAPS = f"{DEFAULT}/configmaps"

@@ -28,6 +28,8 @@ from tests.apiserver.harness import Harness, config_map, harness, run_on_virtual
 from tests.apiserver.storage.memory import MemoryStore
 from tests.apiserver.storage.reference import Accepts, Reference, Seen, shown
 
+pytestmark = pytest.mark.medium
+
 KIND = SCHEME.resource("", "v1", "configmaps")
 SEEDS = range(200 if os.environ.get("HARDWAY_LONG") else 4)
 NAMESPACES = ("default", "default-a", "kube-public")

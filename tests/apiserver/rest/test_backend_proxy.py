@@ -16,6 +16,8 @@ from apiserver.rest.linkrewriting import Front, rewritten
 from tests.apiserver.harness import DEFAULT_ACCOUNT, PODS, Harness, harness, pod
 from tests.support.ports import free_port
 
+pytestmark = pytest.mark.medium
+
 BASE = "/api/v1/namespaces/default"
 NODES = "/api/v1/nodes"
 Requests = list[bytes]

@@ -14,6 +14,8 @@ from pki.layout import Inventory
 from tests.apiserver.harness import PODS, Harness, pod
 from tests.apiserver.rest.fakekubelet import REFUSALS, SEEN, with_node
 
+pytestmark = pytest.mark.medium
+
 STRATEGIC = {"content-type": "application/strategic-merge-patch+json"}
 
 

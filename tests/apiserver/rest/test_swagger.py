@@ -13,6 +13,8 @@ from apiserver.rest import swagger
 from tests.apiserver.extensions.crds import define
 from tests.apiserver.harness import Harness, run
 
+pytestmark = pytest.mark.medium
+
 REF = {"$ref": "#/definitions/a.B"}
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import cast
 
 import orjson
+import pytest
 
 from apiserver import encryptionconfig
 from apiserver.app import key_transformer
@@ -22,6 +23,8 @@ from tests.apiserver.reloading import apply_changes
 from tests.apiserver.rest.watchers import connected
 from tests.apiserver.storage.memory import MemoryStore
 from tests.etcdlite.server import members
+
+pytestmark = pytest.mark.medium
 
 SECRETS = "/api/v1/namespaces/default/secrets"
 

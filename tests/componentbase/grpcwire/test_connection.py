@@ -317,6 +317,7 @@ FRAME = st.builds(
 )
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("make", MAKES, ids=["server", "client"])
 @settings(max_examples=300)
 @given(st.lists(FRAME, max_size=25), st.integers(1, 50))

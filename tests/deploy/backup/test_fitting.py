@@ -29,7 +29,7 @@ from tests.deploy.backup.objects import volume
 from tests.deploy.backup.oldcluster import TOPOLOGY, VALUES, Old, ShellHost, volumes_of, write_snapshot
 from tests.deploy.workers import HOSTNAME, claim_of, node, pod
 
-pytestmark = [pytest.mark.medium, pytest.mark.needs("root")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("root")]
 Hosts = dict[str, ShellHost]
 DEFAULT = clusters.read(clusters.DEFAULT)
 TWO_WORKERS = topology.parse(sizes.sized(DEFAULT, 1, 2))

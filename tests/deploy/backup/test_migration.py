@@ -64,6 +64,7 @@ def test_each_format_lists_what_it_lacks(tmp_path: Path, about: About, lacks: li
         assert content.about == About(archive.FORMAT, "lab", {}, about.without, lacks=lacks)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", range(len(filefaults.KINDS)))
 def test_a_conversion_that_is_killed_at_any_step_can_be_repeated(tmp_path: Path, first: int) -> None:
     file = backup(tmp_path, About(1, "lab", {}))

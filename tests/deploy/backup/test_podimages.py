@@ -25,6 +25,8 @@ from ociimage.layout import read_images
 from tests.deploy import archives
 from tests.deploy.backup.oldcluster import TOPOLOGY, ShellHost
 
+pytestmark = pytest.mark.medium
+
 OLD, NEW = "sha256:" + "a" * 64, "sha256:" + "b" * 64
 WEB = "quay.io/shop/web"
 

@@ -29,7 +29,7 @@ from tests.deploy import archives
 from tests.deploy.backup.oldcluster import TOPOLOGY, Old, volumes_of
 from tests.ociimage.making import described
 
-pytestmark = [pytest.mark.medium, pytest.mark.needs("root")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("root")]
 DEFAULT = clusters.read(clusters.DEFAULT)
 DUAL = {"network": DEFAULT["network"] | {"ipFamily": "dual"}}
 DROP_IN = "systemd/etcdlite.service.d/mine.conf"

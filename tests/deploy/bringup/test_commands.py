@@ -134,6 +134,7 @@ PROTECTED = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_up", [True, False])
 @pytest.mark.parametrize(("kind", "spec", "needed"), PROTECTED)
 def test_a_worker_is_removed_only_with_the_options_that_kubectl_drain_needs(
@@ -153,6 +154,7 @@ def test_a_worker_is_removed_only_with_the_options_that_kubectl_drain_needs(
     assert list(cluster.server.named(NODES)) == ["worker-0"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "spec", "needed"), [*PROTECTED, ("StatefulSet", {}, "--disable-eviction")])
 def test_up_removes_a_worker_only_with_the_options_that_kubectl_drain_needs(
     user: User, cluster: LiveCluster, kind: str, spec: dict, needed: str

@@ -160,6 +160,7 @@ PROBLEMS: dict[str, tuple[Topology, Change, str, list[str]]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cluster", "change", "text", "skipped"), PROBLEMS.values(), ids=list(PROBLEMS))
 def test_one_problem_is_named_once_and_the_checks_that_depend_on_it_are_skipped(
     machine: PrivateMachine, cluster: Topology, change: Change, text: str, skipped: list[str]

@@ -58,6 +58,7 @@ def _without_the_machine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Non
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
 
 
+@pytest.mark.medium
 def test_a_handover_goes_on_after_any_request(tmp_path: Path) -> None:
     def fail_after(cluster: Cluster, writes: int) -> None:
         if len(cluster.writes) == writes:

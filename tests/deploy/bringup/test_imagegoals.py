@@ -113,6 +113,7 @@ def test_a_failed_build_of_either_archive_is_an_error() -> None:
             images.check()
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(("control_plane", "name"), [("units", "cluster DNS"), ("pods", "all daemons")])
 def test_archives_of_other_sources_are_removed_and_no_build_outlives_up(
     tmp_path: Path, control_plane: str, name: str

@@ -20,7 +20,7 @@ from tests.deploy.bringup.livecluster import NODES, PODS, TOLERATES_ALL, VOLUMES
 from tests.deploy.bringup.stubhosts import StubHosts
 from tests.deploy.workers import AFTER, BEFORE
 
-pytestmark = pytest.mark.medium
+pytestmark = pytest.mark.slow
 NOWHERE = {"disk": "none"}
 
 

@@ -22,6 +22,8 @@ from pki.ca import load_certificate
 from pki.clock import utc_now
 from tests.deploy.fakesupervisor import Supervisor
 
+pytestmark = pytest.mark.medium
+
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 
 

@@ -26,6 +26,8 @@ from deploy.topology import ROUTER, Host, Topology
 from tests.deploy.bringup.stubhosts import DOCUMENT, SMALL, Lines, StubHosts, TemporaryState
 from tests.support.ports import free_port
 
+pytestmark = pytest.mark.medium
+
 CONTROLLER, WORKER, _, BALANCER = SMALL.hosts
 
 
@@ -113,7 +115,6 @@ def test_new_hosts_get_their_files_before_they_are_forked(state: TemporaryState)
     assert prepared == {"controller-0": "controller-0\n", "worker-0": "worker-0\n"}
 
 
-@pytest.mark.medium
 def test_only_what_is_down_is_started(state: TemporaryState, hosts: StubHosts) -> None:
     (start := Rehearsal(Plan(SMALL, state), Lines())).run([])
     assert start.done[:2] == [{"gateway"}, []], "the router starts although no other host does"
@@ -222,7 +223,6 @@ def real(state: TemporaryState, local: Topology, hosts: StubHosts) -> Iterator[P
         down.stop(state, local, limit=0)
 
 
-@pytest.mark.medium
 @pytest.mark.needs("ip")
 @pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
 def test_hosts_start_with_their_files_and_without_outdated_ones(real: Plan, state: TemporaryState) -> None:

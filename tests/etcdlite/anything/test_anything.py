@@ -12,6 +12,8 @@ import pytest
 
 from tests.etcdlite.anything.trial import run
 
+pytestmark = pytest.mark.medium
+
 LONG = bool(os.environ.get("HARDWAY_LONG"))
 
 

@@ -22,6 +22,8 @@ from etcdlite.pb import kv_pb2
 from etcdlite.steps import Budget, without_pauses
 from tests.etcdlite.mvcc.history import revisions_from
 
+pytestmark = pytest.mark.medium
+
 KEYS = [b"a", b"ab", b"b", b"c"]
 keys = st.sampled_from(KEYS)
 Content = dict[bytes, tuple[bytes, int, int, int]]  # key -> value, created, modified, version

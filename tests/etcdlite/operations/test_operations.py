@@ -12,6 +12,8 @@ from tests.etcdlite.operations.cluster import Member
 from tests.etcdlite.operations.steps import HOSTS, Operator, run
 from tests.support.seeds import seeds
 
+pytestmark = pytest.mark.medium
+
 
 @pytest.mark.parametrize("seed", seeds(30, quick=1))
 def test_no_operation_loses_a_write_or_a_member(seed: int) -> None:

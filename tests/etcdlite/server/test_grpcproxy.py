@@ -19,7 +19,7 @@ from tests.programs.identity import assert_real_process
 from tests.support.polling import poll
 from tests.support.ports import free_port
 
-pytestmark = pytest.mark.needs("etcd", "etcdctl")
+pytestmark = [pytest.mark.medium, pytest.mark.needs("etcd", "etcdctl")]
 
 
 @pytest.fixture

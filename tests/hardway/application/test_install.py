@@ -21,7 +21,7 @@ from kubeclient.rest import RestClient
 from tests.hardway.application.flaws import job, manifest
 from tests.hardway.application.samples import SOUND, Sample, text_of
 
-pytestmark = pytest.mark.medium
+pytestmark = pytest.mark.slow
 
 
 async def names(client: RestClient, resource: GVR) -> list[str]:

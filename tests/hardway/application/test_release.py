@@ -21,7 +21,7 @@ from tests.hardway.application import flaws
 from tests.hardway.application.cases import version
 from tests.hardway.application.samples import Sample
 
-pytestmark = [pytest.mark.medium, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 KEPT = {"helm.sh/resource-policy": "keep"}
 
 

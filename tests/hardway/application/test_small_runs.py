@@ -217,6 +217,7 @@ def test_an_application_without_a_workload_gets_no_fault() -> None:
     assert list(map(str, run.application.unjudged)) == ["No workload is running, so no fault was injected."]
 
 
+@pytest.mark.slow
 def test_maintenance() -> None:
     run = run_maintenance()
     check_maintenance_loses_only_the_requests_of_a_pod_without_a_hook(run)
@@ -224,6 +225,7 @@ def test_maintenance() -> None:
     check_what_does_not_run_is_recorded_before_the_first_fault(run)
 
 
+@pytest.mark.slow
 def test_upgrade() -> None:
     run = run_upgrade()
     check_an_upgrade_is_blamed_for_a_moved_port_and_a_removed_service(run)

@@ -127,7 +127,7 @@ def test_a_pipe_gets_a_report_but_is_never_replaced(tmp_path: Path) -> None:
         pass
 
 
-@pytest.mark.medium
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "mine"),
     [

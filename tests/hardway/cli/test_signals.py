@@ -14,7 +14,7 @@ import pytest
 from componentbase import linux
 from deploy import ROOT
 
-pytestmark = pytest.mark.medium
+pytestmark = pytest.mark.slow
 
 WAIT_TIMEOUT = 30.0
 PRELUDE = """

@@ -87,7 +87,7 @@ def value(output: str, name: str) -> str:
     return str(re.findall(rf"\b{name}: (.*)", output)[-1])
 
 
-@pytest.mark.medium
+@pytest.mark.slow
 def test_a_few_seeds_pass(tmp_path: Path) -> None:
     output = chaos(tmp_path, "search --seeds 3 --length 15s --jobs 1 --shrink 0")
     assert "3 passed, 0 failed" in output

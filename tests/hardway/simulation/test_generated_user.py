@@ -17,6 +17,8 @@ from hardway.simulation.user.actions import Action
 from hardway.simulation.user.generator import BUSY, NODES, ROUND, generate_actions
 from hardway.simulation.user.script import Script
 
+pytestmark = pytest.mark.medium
+
 SEEDS = 120
 
 

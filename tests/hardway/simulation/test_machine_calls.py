@@ -28,6 +28,8 @@ from componentbase.virtualtime import EPOCH
 from hardway.simulation.machine import patches
 from tests.hardway.simulation.machines import run, spawn
 
+pytestmark = pytest.mark.medium
+
 
 def test_every_clock_is_that_of_the_process():
     async def main(machine):

@@ -13,6 +13,8 @@ from etcdlite.wal.disk import PosixDisk
 from hardway.simulation.machine.disk import SECTOR
 from tests.hardway.simulation.machines import run, spawn
 
+pytestmark = pytest.mark.medium
+
 OLD, NEW, ZEROS = b"o" * SECTOR, b"n" * SECTOR, bytes(SECTOR)
 
 

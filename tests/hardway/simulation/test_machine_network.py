@@ -14,6 +14,8 @@ from hardway.simulation.machine.tcp import WINDOW
 from pki import layout
 from tests.hardway.simulation.machines import run, spawn
 
+pytestmark = pytest.mark.medium
+
 
 class Echo:
     def __init__(self, machine, context=None):

@@ -18,6 +18,8 @@ from componentbase import features, gates, metrics, series
 from hardway.simulation.machine import patches, processes
 from tests.hardway.simulation.machines import run, spawn
 
+pytestmark = pytest.mark.medium
+
 
 async def race(machine):
     seen = []

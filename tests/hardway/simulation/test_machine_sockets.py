@@ -17,6 +17,8 @@ from hardway.simulation import balancer
 from hardway.simulation.machine.transport import HIGH_WATER
 from tests.hardway.simulation.machines import run, spawn
 
+pytestmark = pytest.mark.medium
+
 
 class Recorder(asyncio.Protocol):
     keeps_open = False

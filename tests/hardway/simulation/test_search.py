@@ -23,6 +23,8 @@ from hardway.simulation.frozen import FrozenStore
 from hardway.simulation.plan import generate_plan
 from hardway.simulation.situations import Situation
 
+pytestmark = pytest.mark.medium
+
 LENGTH = 3
 
 
@@ -71,7 +73,6 @@ def test_the_coverage_adds_up_the_runs_and_names_what_they_have_missed(tmp_path)
     assert ("quiet" in starved, "Raft votes" in starved) == (False, True)
 
 
-@pytest.mark.medium
 def test_a_failure_is_shrunk_to_the_event_that_causes_it(tmp_path, capsys):
     found = run(tmp_path, [3])
     found.shrink(LENGTH, runs=12)

@@ -22,7 +22,7 @@ from hardway.simulation.user import manifests
 from hardway.simulation.user.actions import RESOURCES, Action
 from hardway.simulation.user.perform import perform
 
-pytestmark = [pytest.mark.medium, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 CONTROLLER, WORKER = "controller-0", "worker-0"
 
 

@@ -14,7 +14,7 @@ from tests.hardway.status.machines import RunningMachines
 from tests.hardway.status.recording import Recording, result_of
 from tests.hardway.why import cluster
 
-pytestmark = pytest.mark.medium
+pytestmark = pytest.mark.slow
 
 STATUS, WHY = "status -o json", "why node/worker-0 -o json"
 

@@ -20,6 +20,8 @@ from hardway.why.terminal import Reader
 from kubeclient import resources as r
 from tests.hardway.why.cluster import FakeApi, conditions, container, event, made, pod
 
+pytestmark = pytest.mark.medium
+
 LAB = load(TOPOLOGIES / "lab.yaml")
 READY = conditions(Ready="True") | container(ready=True, restartCount=0, state={"running": {}})
 CREATING = {"phase": "Pending"} | container(

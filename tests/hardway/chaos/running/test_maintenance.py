@@ -71,6 +71,7 @@ async def skips_the_workloads_that_blocked_an_earlier_drain(maintenance, client)
     await undo()
 
 
+@pytest.mark.slow
 def test_a_stuck_step_is_recorded_with_its_cause_and_reverted():
     run, planned = runs.quiet(), application()
 

@@ -36,9 +36,8 @@ def test_the_files_have_each_fault_target_and_expectation() -> None:
     assert {name for scenario in scenarios for name in scenario.expect} == schema.ASKED.keys()
 
 
-@pytest.mark.parametrize(
-    "seeds", ["1-3", *(pytest.param(str(seed), marks=pytest.mark.slow) for seed in sample(range(4, 11), 2))]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("seeds", [str(seed) for seed in sample(range(1, 11), 3)])
 def test_a_healthy_cluster_is_not_accused(seeds: str) -> None:
     assert simulate(seeds, code=0).endswith("failed: none\n")
 

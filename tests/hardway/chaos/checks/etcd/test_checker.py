@@ -28,6 +28,7 @@ SEEDS = st.integers(0, 10**9)
 EXAMPLES = settings(max_examples=60)
 
 
+@pytest.mark.medium
 @EXAMPLES
 @given(SEEDS)
 def test_a_right_history_survives_its_file_and_is_accepted(seed: int) -> None:
@@ -180,6 +181,7 @@ def _hole(history: History) -> str:
 MUTATIONS = (_spoil_response, _stale_read, _lost_write, _phantom, _refused_but_done, _split, _twice, _hole)
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("mutate", MUTATIONS, ids=lambda mutate: mutate.__name__.strip("_"))
 def test_wrong_histories_are_rejected(mutate: Callable[[History], str]) -> None:
     _rejected(mutate, lambda seed: etcd.simulate(seed, plain=True))

@@ -12,6 +12,8 @@ from hardway.chaos.faults.linux import delay
 from hardway.chaos.faults.linux.delay import delayed
 from tests.hardway.chaos.faults.linux.conftest import Host
 
+pytestmark = pytest.mark.medium
+
 NEEDS_ROOT = [pytest.mark.needs("root")]
 Hosts = tuple[Host, Host]
 

@@ -17,7 +17,7 @@ from hardway.chaos.faults.linux import disk, fsync, process
 from tests.hardway.chaos.faults.linux.conftest import Host
 from tests.robustness.pausing import paused
 
-pytestmark = [pytest.mark.needs("root")]
+pytestmark = [pytest.mark.medium, pytest.mark.needs("root")]
 
 SYNCS = """
 import os, sys, time

@@ -11,7 +11,7 @@ from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.faults.linux import network
 from tests.hardway.chaos.faults.linux.conftest import Host, sleeper
 
-pytestmark = [pytest.mark.needs("root")]
+pytestmark = [pytest.mark.medium, pytest.mark.needs("root")]
 
 Hosts = tuple[Host, Host]
 
