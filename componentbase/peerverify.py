@@ -164,6 +164,14 @@ def _address(library: ctypes.CDLL, context: ssl.SSLContext) -> int | None:
     return None
 
 
+def obstacle() -> str:
+    """Return the reason why this build of Python cannot verify certificates as Go does, or "" if it can."""
+    library, context = _openssl(), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    if library is None or not _address(library, context):
+        return "it hides OpenSSL's functions, so the API server would drop some clients instead of answering"
+    return ""
+
+
 def _usage_callback(usage: int) -> Any:
     def decide(passed: int, store_context: int) -> int:
         library = _openssl()

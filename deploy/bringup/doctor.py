@@ -93,9 +93,15 @@ def search_domains(path: Path) -> tuple[str, ...]:
     return tuple(found[-1]) if found else ()
 
 
-def _python() -> Finding:
-    version = ".".join(map(str, sys.version_info[:3]))
-    return check("python", True, f"{version} at {sys.executable}")
+def interpreter() -> Finding:
+    """Warn if the daemons behave differently on this build of Python, such as uv's."""
+    from componentbase import peerverify  # it loads OpenSSL, which some users of this module do not need
+
+    found = f"{platform.python_version()} at {sys.executable}"
+    if not (reason := peerverify.obstacle()):
+        return check("python", True, found)
+    anew = "rm -r .venv; make up" if statedir.is_checkout() else "reinstall Hardway with another Python"
+    return check("python", False, f"{found}: {reason}", f"{hardway('down')}; {anew}", fatal=False)
 
 
 def _root() -> Finding:
@@ -371,7 +377,7 @@ def capability_note() -> Finding:
 
 def examine(topology: Topology, state: Path, *, cluster_up: bool) -> Iterator[Finding]:
     """Run all machine checks, basic ones first. The API port is checked only if the cluster is down."""
-    yield _python()
+    yield interpreter()
     if stale := generated.problem(ROOT):
         yield check("generated code", False, stale, generated.remedy(ROOT))
     root = _root()

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from componentbase import peerverify
 from deploy.bringup import doctor
 from deploy.system import interpreters
 
@@ -53,3 +54,11 @@ def test_doctor_names_a_faster_interpreter(monkeypatch: pytest.MonkeyPatch) -> N
     assert (result.ok, result.fatal) == (False, False)
     assert result.text.startswith("/usr/bin/python3 was 1.7 times as fast")
     assert "PYTHON=/usr/bin/python3" in result.fix
+
+
+def test_doctor_warns_of_a_python_that_hides_openssl(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert doctor.interpreter().ok
+    monkeypatch.setattr(peerverify, "_openssl", lambda: None)
+    result = doctor.interpreter()
+    assert (result.ok, result.fatal) == (False, False)
+    assert "hides OpenSSL" in result.text and result.fix.endswith("rm -r .venv; make up")
