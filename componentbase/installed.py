@@ -58,7 +58,7 @@ def is_static(program: Path) -> bool:
             header = file.read(4096)
         table, size, count = struct.unpack_from("=32xQ14xHH", header)
         kinds = [struct.unpack_from("=I", header, table + index * size)[0] for index in range(count)]
-    except OSError, OverflowError, struct.error:
+    except (OSError, OverflowError, struct.error):
         return False
     return header.startswith(b"\x7fELF\x02") and _PT_INTERP not in kinds
 

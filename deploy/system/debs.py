@@ -62,9 +62,9 @@ def unpacked(*names: str, spare: Path | None = None) -> Path:
         raise DebError(f"package {', '.join(names)}: {error}") from error
 
 
-def fetched(name: str) -> Path:
+def fetched(name: str, cache: Path | None = None) -> Path:
     """Unpack a package and its libraries, even if it is installed, and return the root. Raises DebError."""
-    places = folders()
+    places = [cache] if cache else folders()
     try:
         files = _downloaded([name], places) or _download([name], places)
         return _tree(_with_libraries([name], files), places)

@@ -2,6 +2,8 @@
 
 `HARDWAY_CONDA_CHANNEL` is the URL of a conda-forge mirror. `HARDWAY_DEBIAN_MIRROR` is the URL of the Debian
 archive, and defaults to the one that the machine's apt uses.
+
+`pinnedpython` imports this module on an older Python without libraries, so those are imported on first use.
 """
 
 from __future__ import annotations
@@ -20,7 +22,6 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING, ClassVar, Protocol
 
 from deploy.system import debs
-from ociimage import streams
 from ociimage.errors import BadImage
 
 if TYPE_CHECKING:
@@ -39,7 +40,7 @@ NO_CONNECTION = "set HTTPS_PROXY to use an HTTP proxy, or {} to use a mirror"
 
 @dataclass(frozen=True)
 class Conda:
-    """A pinned conda-forge package for x86-64. The channel never replaces a published file."""
+    """A pinned conda-forge package, by default for x86-64. The channel never replaces a published file."""
 
     file: str
     sha256: str
@@ -50,22 +51,15 @@ class Conda:
         return "conda" if self.file.endswith(".conda") else "tar.bz2"
 
     def unpack(self, scratch: Path, root: Path) -> None:
+        from ociimage import streams
+
         if platform.machine() != CONDA_MACHINE:
             raise FetchError(f"{self.file} is not pinned for {platform.machine()}")
         archive = scratch / self.file
         with new_client() as client:
             download(client, conda_url(self), self.sha256, archive, "HARDWAY_CONDA_CHANNEL")
-        with (
-            self._compressed_tar(archive) as compressed,
-            streams.uncompressed(compressed, self.file) as content,
-            tarfile.open(fileobj=content, mode="r|") as tar,
-        ):
-            tar.extraction_filter = lambda member, _: member  # safe: the file matches its pinned hash
-            for member in tar:
-                # Otherwise root would make the package builder's account the owner of the files.
-                member.uid, member.gid = os.geteuid(), os.getegid()
-                member.mode &= 0o755
-                tar.extract(member, root, numeric_owner=True)
+        with self._compressed_tar(archive) as compressed, streams.uncompressed(compressed, self.file) as tar:
+            extract(tar, root)
 
     @contextlib.contextmanager
     def _compressed_tar(self, archive: Path) -> Iterator[IO[bytes]]:
@@ -158,14 +152,25 @@ def fetch(source: Source) -> Path:
     return folder_of(source) / "root"
 
 
-def conda_url(source: Conda) -> str:
+def extract(content: IO[bytes], root: Path) -> None:
+    """Unpack the tar archive of a package whose hash has been verified."""
+    with tarfile.open(fileobj=content, mode="r|") as tar:
+        tar.extraction_filter = lambda member, _: member
+        for member in tar:
+            # Otherwise root would make the package builder's account the owner of the files.
+            member.uid, member.gid = os.geteuid(), os.getegid()
+            member.mode &= 0o755
+            tar.extract(member, root, numeric_owner=True)
+
+
+def conda_url(source: Conda, subdir: str = CONDA_SUBDIR) -> str:
     """Return a package's download URL at the configured mirror, or at conda-forge by default."""
     if mirror := os.environ.get("HARDWAY_CONDA_CHANNEL"):
-        return f"{mirror.rstrip('/')}/{CONDA_SUBDIR}/{source.file}"
+        return f"{mirror.rstrip('/')}/{subdir}/{source.file}"
     from packageurl.contrib import purl2url
 
     name, version, build = source.file.removesuffix(f".{source.format}").rsplit("-", 2)
-    qualifiers = f"build={build}&channel=conda-forge&subdir={CONDA_SUBDIR}&type={source.format}"
+    qualifiers = f"build={build}&channel=conda-forge&subdir={subdir}&type={source.format}"
     resolve: Callable[[str], str] = purl2url.get_download_url
     return resolve(f"pkg:conda/{name}@{version}?{qualifiers}")
 
@@ -202,11 +207,16 @@ def download(client: httpx.Client, url: str, sha256: str, file: Path, mirror_var
                 if out.tell() > MAX_MEBIBYTES * 2**20:
                     raise FetchError(f"{url} is larger than {MAX_MEBIBYTES} MiB")
     except (httpx.HTTPError, httpx.InvalidURL) as error:
-        is_unknown_ca = "CERTIFICATE_VERIFY_FAILED" in str(error)
-        remedy = UNKNOWN_CA if is_unknown_ca else NO_CONNECTION.format(mirror_variable)
-        raise FetchError(f"{url}: {error}; {remedy}") from error
+        raise unreachable(url, error, mirror_variable) from error
     if digest.hexdigest() != sha256:
         raise FetchError(f"{url} has SHA-256 {digest.hexdigest()}, but {sha256} was expected")
+
+
+def unreachable(url: str, cause: object, mirror_variable: str) -> FetchError:
+    """Return the error for a failed connection, with advice that fits its cause."""
+    is_unknown_ca = "CERTIFICATE_VERIFY_FAILED" in str(cause)
+    remedy = UNKNOWN_CA if is_unknown_ca else NO_CONNECTION.format(mirror_variable)
+    return FetchError(f"{url}: {cause}; {remedy}")
 
 
 def _apt_configuration(scratch: Path, codename: str) -> Path:
