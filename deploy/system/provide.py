@@ -1,6 +1,6 @@
 """`hardway install-packages`: provides the programs that are missing or too old.
 
-`python -m deploy.system.provide` does the part of that work that uses apt in advance. `make up` runs it while
+`python -m deploy.system.provide` does the part of that work that uses apt in advance. `make` runs it while
 pip is installing the libraries, so it uses only the standard library.
 """
 
@@ -55,7 +55,7 @@ def provide(*, for_tests: Sequence[Package] = (), for_hosts: bool = True) -> int
     return int(any(not each.optional and (tests or not each.runtime) for each in lacking))
 
 
-def provide_ahead() -> None:
+def provide_ahead(for_tests: Sequence[Package] = ()) -> None:
     """Install or unpack the packages that come from apt, ahead of `provide`.
 
     `provide` later retries and reports any failures.
@@ -65,9 +65,9 @@ def provide_ahead() -> None:
     with terminal.step("Debian packages") as tell, debs.cached_lists():
         newer.bring(newer.CONTAINERD, tell)
         # The distribution's kubectl is only a fallback for ours, and downloading ours needs libraries.
-        _from_apt([package for package in missing() if package != KUBECTL], tell)
+        _from_apt([package for package in missing(for_tests=for_tests) if package != KUBECTL], tell)
         tell("downloading packages for later use")
-        _download_for_later(tests=False, for_hosts=True)
+        _download_for_later(tests=bool(for_tests), for_hosts=not for_tests)
 
 
 def _download_for_later(*, tests: bool, for_hosts: bool) -> str:
@@ -139,11 +139,11 @@ def _unpack(package: Package) -> None:
     searchpath.add_to_path(tree)
 
 
-def main() -> None:
+def main(for_tests: Sequence[Package] = ()) -> None:
     os.umask(UMASK)
     extend_path()
     try:
-        provide_ahead()
+        provide_ahead(for_tests)
     except KeyboardInterrupt:
         sys.exit(128 + signal.SIGINT)
     finally:

@@ -1,6 +1,7 @@
 """`python -m tests.programs.system GROUP` provides the system's packages that some parts of the tests use.
 
 The Makefile says which part takes which group. `hardway install-packages --tests` provides them all.
+With `--ahead`, it does only the work of apt, which needs no library, and so can run while pip installs them.
 """
 
 from __future__ import annotations
@@ -9,7 +10,6 @@ import os
 import sys
 
 from deploy import UMASK
-from deploy.bringup import privileges
 from deploy.system import packages, provide
 
 GROUPS = {
@@ -22,10 +22,15 @@ GROUPS = {
 }
 
 
-def main(group: str) -> int:
+def main(group: str, *options: str) -> int:
+    wanted = [package for package in packages.FOR_TESTS if package.name in GROUPS[group]]
+    if "--ahead" in options:
+        provide.main(wanted)
+        return 0
+    from deploy.bringup import privileges
+
     os.umask(UMASK)
     packages.extend_path()
-    wanted = [package for package in packages.FOR_TESTS if package.name in GROUPS[group]]
     try:
         return provide.provide(for_tests=wanted, for_hosts=group == "hosts")
     finally:
@@ -33,4 +38,4 @@ def main(group: str) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1]))
+    sys.exit(main(*sys.argv[1:]))
