@@ -21,7 +21,7 @@ from deploy.topology import TOPOLOGIES
 from tests.deploy.waiting import eventually
 from tests.support import elsewhere
 
-pytestmark = [pytest.mark.needs("root", "ip"), pytest.mark.slow]
+pytestmark = [pytest.mark.needs("root", "ip"), pytest.mark.slow, pytest.mark.minutes(2)]
 # The mount must not hide the checkout.
 TOP = "/media" if any(path.is_relative_to("/srv") for path in elsewhere.interpreter()) else "/srv"
 MACHINE = f"""

@@ -16,7 +16,7 @@ from tests.hardway.application import flaws
 from tests.hardway.application.flaws import MEMBERS, SINGLE, WEB, Objects, container, manifest
 from tests.hardway.application.samples import Sample
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.minutes(3), pytest.mark.timeout(600)]
 BOTH_HELMS = pytest.mark.parametrize("option", ["", "--server-side"], ids=["Helm 3", "Helm 4"])
 
 

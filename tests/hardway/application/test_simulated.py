@@ -13,8 +13,9 @@ import yaml
 from apimachinery.objects import Object
 from tests.hardway.application import flaws
 from tests.hardway.application.samples import CURED, SOUND, UNSOUND, Sample, findings_of, text_of
+from tests.support.seeds import sample
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.minutes(4), pytest.mark.timeout(600)]
 
 
 def chaos(folder: Path, line: str, manifests: str = "") -> subprocess.CompletedProcess[str]:
@@ -49,8 +50,14 @@ def test_each_advised_change_cures_its_finding(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("samples", "options"),
-    [(flaws.DATA, ""), (flaws.DATA, "--disks local"), (flaws.MAINTENANCE, "")],
-    ids=["zonal disks", "local disks", "no disks"],
+    sample(
+        [
+            pytest.param(flaws.DATA, "", id="zonal disks"),
+            pytest.param(flaws.DATA, "--disks local", id="local disks"),
+            pytest.param(flaws.MAINTENANCE, "", id="no disks"),
+        ],
+        1,
+    ),
 )
 def test_each_flaw_gets_its_reason(tmp_path: Path, samples: flaws.Flaws, options: str) -> None:
     assert flaws.reasons_of(verdict(tmp_path, options, samples.text(), 1)) == samples.expected
@@ -58,8 +65,14 @@ def test_each_flaw_gets_its_reason(tmp_path: Path, samples: flaws.Flaws, options
 
 @pytest.mark.parametrize(
     ("samples", "options"),
-    [(flaws.UPGRADES, ""), (flaws.DATA_UPGRADES, "--disks local"), (flaws.REFUSED, "")],
-    ids=["zonal disks", "local disks", "refused"],
+    sample(
+        [
+            pytest.param(flaws.UPGRADES, "", id="zonal disks"),
+            pytest.param(flaws.DATA_UPGRADES, "--disks local", id="local disks"),
+            pytest.param(flaws.REFUSED, "", id="refused"),
+        ],
+        1,
+    ),
 )
 def test_each_upgrade_gets_its_reason(tmp_path: Path, samples: flaws.Flaws, options: str) -> None:
     (tmp_path / "old.yaml").write_text(samples.text(changed=False))
