@@ -104,7 +104,7 @@ test-all: $(GROUP)fresh $(GROUP)locales
 # It takes a core for more than an hour, so it is no part of `test-all`.
 GUEST ?= /var/tmp/hardway-guest
 # Each word is for one guest, and two guests run at a time. `net_cls` must be the last part in its guest.
-GUEST_PARTS ?= root_tests "packages rootless readme" "cgroups bare_pod container net_cls" nodes bare
+GUEST_PARTS ?= root_tests "packages rootless readme" "cgroups bare_pod container net_cls" nodes bare partitions
 test-guest: ## Follow the README on a stock Debian 14 in qemu, as a user with sudo
 	@tests/guest/guest.sh build "$(GUEST)"
 	@printf 'tests/guest/checks.sh %s\n' $(GUEST_PARTS) | xargs -d '\n' -n 1 -P 2 tests/guest/guest.sh run "$(GUEST)"

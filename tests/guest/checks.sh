@@ -129,6 +129,13 @@ container() {
             ls /sys/fs/cgroup/hardway/*/worker-0/kubepods/memory.max"
 }
 
+# With CI, a denied privilege is a failure.
+pytest_as_root() {
+    # Some tests start pytest again, so the environment itself must find it.
+    echo /opt/pytest > "$(echo .venv/lib/python3*/site-packages)/pytest.pth"
+    sudo env CI=true PATH="$PWD/.venv/bin:/usr/sbin:/usr/bin" python -m pytest "$@"
+}
+
 # The files of CI's tests that need root. Only here do they meet cgroup v2 and AppArmor.
 root_tests() {
     local files
@@ -136,11 +143,15 @@ root_tests() {
         --exclude-dir={bare,e2e,machines,real,released})
     check "the kernel has IPVS" sudo modprobe ip_vs
     check "git is installed" sudo apt-get install --yes --quiet --no-install-recommends git
-    # Some tests start pytest again, so the environment itself must find it.
-    echo /opt/pytest > "$(echo .venv/lib/python3*/site-packages)/pytest.pth"
-    # The tests take long, so their progress is shown. With CI, a denied privilege is a failure.
-    sudo env CI=true PATH="$PWD/.venv/bin:/usr/sbin:/usr/bin" python -m pytest --part quick --part medium $files
+    # The tests take long, so their progress is shown.
+    pytest_as_root --part quick --part medium $files
     check "the tests that need root" test $? = 0
+}
+
+# The chaos scenarios that run on no other test machine. A skipped test does not count.
+partitions() {
+    check "the scenarios with a partitioned quorum" says '\b2 passed' \
+        pytest_as_root tests/e2e/test_chaos_scenarios.py -k 'minority-partition or majority-partition'
 }
 
 # The only part for the arm64 guest, where it runs as root.

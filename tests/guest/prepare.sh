@@ -9,6 +9,7 @@ apt="apt-get install --quiet --yes --no-install-recommends"
 echo update_initramfs=no > /etc/initramfs-tools/update-initramfs.conf
 $apt busybox
 useradd stranger
+touch /etc/hardway-test-guest  # the need `guest` of tests/support/needs.py
 dpkg-query --show > /var/lib/packages-before
 find /etc/systemd/system -type l | sort > /var/lib/services-before
 

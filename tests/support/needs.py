@@ -98,6 +98,7 @@ TRAITS: Mapping[str, Callable[[], bool]] = {
     "cgroup-limits": _has_cgroups,
     "freezer-v1": Path("/sys/fs/cgroup/freezer/cgroup.procs").exists,
     "glibc": lambda: hasattr(ctypes.CDLL(None), "malloc_trim"),
+    "guest": Path("/etc/hardway-test-guest").exists,  # in a virtual machine of `make test-guest`
     "HARDWAY_LONG=1": lambda: os.environ.get("HARDWAY_LONG") == "1",
     "ipv6": lambda: Path("/proc/net/if_inet6").exists() and bool(Path("/proc/net/if_inet6").read_text()),
     "ipvs": Path("/proc/net/ip_vs").exists,
