@@ -12,7 +12,14 @@ from componentbase import mountinfo
 from deploy.plan.state import RUN
 from tests.e2e.cluster import run
 
-INIT = "import signal; signal.signal(signal.SIGCHLD, signal.SIG_IGN); print(flush=True); signal.pause()"
+# It outlasts Ctrl-C, after which a test still cleans up in its namespaces.
+INIT = """
+import signal
+for number in (signal.SIGCHLD, signal.SIGINT):
+    signal.signal(number, signal.SIG_IGN)
+print(flush=True)
+signal.pause()
+"""
 TRACES = {
     "namespaces": "ip netns list",
     "links": "ip -o link",

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import signal
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
@@ -91,6 +92,7 @@ def machine(*, absent: Sequence[Path] = (), reachable: Sequence[Path] = ()) -> I
     if pid == 0:
         code = 1
         try:
+            signal.signal(signal.SIGINT, signal.SIG_IGN)  # after Ctrl-C, the test still cleans up here
             os.close(end)
             linux.unshare(linux.CLONE_NEWNS)
             open_ways([*interpreter(), *reachable])
