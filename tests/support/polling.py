@@ -17,10 +17,14 @@ def poll(
     *,
     what: str = "the condition",
     pause: float = 0.02,
+    longest_pause: float = 0,
     ignoring: tuple[type[Exception], ...] = (),
 ) -> Any:
-    """Repeat `probe` until its result is true, and return it. An error in `ignoring` means "not yet"."""
-    deadline = time.monotonic() + timeout
+    """Repeat `probe` until its result is true, and return it. An error in `ignoring` means "not yet".
+
+    With `longest_pause`, the pause grows to a fifth of the time that has passed, up to that limit.
+    """
+    began = time.monotonic()
     last_error = ""
     while True:
         try:
@@ -28,9 +32,9 @@ def poll(
                 return result
         except ignoring as error:
             last_error = f"\nlast: {type(error).__name__}: {error}"
-        if time.monotonic() >= deadline:
+        if (waited := time.monotonic() - began) >= timeout:
             raise AssertionError(f"{what}: not within {timeout:g} s{last_error}")
-        time.sleep(pause)
+        time.sleep(max(pause, min(waited / 5, longest_pause)))
 
 
 async def poll_async(probe: Callable[[], Any], timeout: float = 60, *, pause: float = 0.01) -> Any:
