@@ -2,47 +2,20 @@
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
-PYTHON ?= $(shell python3 environment.py choose /usr/bin/python3)
-# A path that the user names may have spaces. `choose` quotes its own.
-QUOTED = $(if $(filter /%,$(firstword $1)),"$1",$1)
-QUOTED_PYTHON = $(call QUOTED,$(PYTHON))
-VENV   := .venv
-BIN    := $(VENV)/bin
-SYSTEM := $(VENV)/.system-packages
-CHECKS := $(VENV)/.check-packages
-TESTS  := $(VENV)/.test-packages
-GROUP  := $(VENV)/.programs-
-DOCS   := $(VENV)/.docs-packages
-READY  := $(VENV)/.ready
-
-# With sudo, the environment and the generated files still belong to the user whose checkout this is.
-OWNER    := $(if $(SUDO_USER),$(shell stat -c %U $(firstword $(wildcard $(VENV)) .)))
-AS_OWNER := $(shell [ "$$(id -u)" = 0 ] && [ -n "$(OWNER)" ] && [ "$(OWNER)" = "$$SUDO_USER" ] && echo runuser -u $(OWNER) --)
-STEP     := $(AS_OWNER) $(BIN)/python -m deploy.system.terminal
-PIP      := $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps
-# The second of two set-ups at once waits, and finds nothing to do. macOS has no flock.
-LOCKED   := $$(command -v flock > /dev/null && echo flock Makefile)
-
-# The environment's programs have its path in them. In a renamed or copied checkout, it is built again.
-# So is an environment of another Python version.
-IS_IN_PLACE := made=$$(sed -n "s|^command = .* -m venv [^/]*/|/|p" $(VENV)/pyvenv.cfg 2> /dev/null); [ "$${made:-$(VENV)}" -ef $(VENV) ] && [ -e $(BIN)/python$(shell cat .python-version) ]
-.PHONY: $(shell $(IS_IN_PLACE) || ls $(READY) 2> /dev/null)
-
-PACKAGES := apimachinery apiserver cloudcontroller clusterdns componentbase controllers deploy etcdlite hardway kubeclient kubelet kubeproxy metricsserver ociimage pki scheduler
+include setup.mk
 
 # Tests and measurements need nothing of the world, so their clusters have no egress.
 labs robustness bench: export HARDWAY_OUTSIDE := none
 # A cluster starts many Python programs, which must not compile the same modules each time.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: help up down status smoke labs chaos test test-changed test-ci test-all test-guest simulate robustness verify fix bench clean generate environment programs pictures dist
+.PHONY: help up down status smoke labs chaos test test-changed test-ci test-all test-guest simulate robustness verify fix bench clean generate programs pictures dist
 
 help: ## Show the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 up: ## Start the cluster: 3 controllers, 3 workers, DNS
-	@test -e $(SYSTEM) || $(QUOTED_PYTHON) environment.py check .
-	@$(MAKE) --no-print-directory --silent $(SYSTEM)
+	@$(MAKE) --no-print-directory --silent $(if $(wildcard $(SYSTEM)),,first-check) $(SYSTEM)
 	@$(BIN)/hardway up
 
 down: $(READY) ## Stop the cluster, remove its network and cgroups, and keep its state
@@ -73,10 +46,8 @@ FORKS ?= 3
 # Tests on a cluster mostly wait, so several clusters run at once, beside the tests that compute.
 CLUSTERS ?= 3
 
-# pip keeps one core busy for a minute. So a new environment gets the tests' libraries on a second core.
-test: MORE_LIBRARIES := test-libraries
 test: $(TESTS) ## Run the quick tests, and some on a real cluster that loses its etcd leader
-	@$(PYTEST) --part quick --part core
+	@$(PYTEST) --part quick --part core $(ONLY)
 
 SINCE ?= HEAD
 test-changed: $(TESTS) ## Run the quick and medium tests that your changes reach; SINCE=main includes commits
@@ -143,8 +114,9 @@ fix: $(CHECKS) ## Apply formatting and the linter's safe fixes
 bench: $(TESTS) ## Run the benchmarks, and compare with the real components
 	@$(BIN)/python -m bench
 
+BUILD := build
 docs: $(DOCS) ## Build the manual into build/site; a broken link fails
-	@$(AS_OWNER) $(BIN)/sphinx-build --quiet --fail-on-warning --fresh-env --conf-dir docs --doctree-dir build/doctrees . build/site
+	@$(AS_OWNER) $(BIN)/sphinx-build --quiet --fail-on-warning --fresh-env --conf-dir docs --doctree-dir "$(BUILD)/doctrees" . "$(BUILD)/site"
 
 pictures: $(TESTS) ## Take the pictures of the console again, on the running cluster
 	@$(BIN)/python -m tests.e2e.pictures deploy/topologies/lab.yaml .state/lab
@@ -175,76 +147,3 @@ clean: $(if $(wildcard .state/lab .state/labs),$(READY)) ## Stop the cluster, an
 
 generate: $(READY) ## Generate code again (protobuf, API schema)
 	@$(AS_OWNER) $(BIN)/python hatch_build.py
-
-$(READY): pyproject.toml requirements.lock hatch_build.py hardway/importhook.py componentbase/version.py $(shell find proto -name '*.proto') $(wildcard apimachinery/schema/*.py apimachinery/schema/*.txt apimachinery/schema/numbers/*.txt)
-	@$(LOCKED) sh -c '$(IS_IN_PLACE) && [ -e $@ ] && [ -z "$$(find $^ -newer $@)" ] || $(MAKE) --silent environment MORE_LIBRARIES=$(MORE_LIBRARIES) MEANWHILE=$(MEANWHILE)'
-
-environment:
-	@$(IS_IN_PLACE) || $(QUOTED_PYTHON) environment.py replace $(VENV)
-	@echo "Setting up $(VENV). The first time, this takes a few minutes."
-	@# Only root can remove the cached data of containerd, which does no harm there.
-	@$(IS_IN_PLACE) || rm -rf $(VENV) 2> /dev/null || test ! -e $(BIN)
-	@test -x $(BIN)/pip || $(AS_OWNER) $(QUOTED_PYTHON) environment.py create $(VENV)
-	@$(MAKE) --no-print-directory --jobs=2 libraries $(MORE_LIBRARIES) $(MEANWHILE) bytecode library-bytecode editable-install
-	@$(AS_OWNER) touch $(READY) $(if $(MORE_LIBRARIES),$(CHECKS))
-
-.PHONY: bytecode library-bytecode editable-install debian-packages
-# It waits for the shorter of the two jobs, because it would otherwise take the place of pip, the longer one.
-bytecode: $(MEANWHILE)
-	@$(STEP) "bytecode" $(BIN)/python -m compileall -q $(PACKAGES)
-
-library-bytecode: libraries
-	@$(STEP) "bytecode of the libraries" $(BIN)/python environment.py compile requirements.lock
-
-editable-install: libraries $(MORE_LIBRARIES)
-	@$(STEP) "generated code and the command hardway" $(PIP) --no-build-isolation --editable .
-
-# With -B, root makes no folder for bytecode, to which the owner's steps could not write.
-debian-packages:
-	@$(BIN)/python -B -m deploy.system.provide
-
-# The Python of conda has its own CAs, and pip would not trust one that you have added to the system.
-ifneq ($(wildcard /etc/ssl/certs/ca-certificates.crt),)
-pip libraries test-libraries $(DOCS): export SSL_CERT_FILE ?= /etc/ssl/certs/ca-certificates.crt
-endif
-
-# These two can run at once, because no package is in both lock files.
-.PHONY: pip libraries test-libraries
-libraries: pip
-	@$(STEP) "the schemas of the API" $(BIN)/python environment.py schemas requirements.lock
-	@$(STEP) "Python libraries" $(PIP) --no-compile -r requirements.lock
-
-# This takes seconds, in which the steps that need no library can run.
-pip:
-	@$(STEP) "pip" $(BIN)/python environment.py pip requirements.lock
-
-# The tests import only a small share of these libraries, so Python compiles them on demand.
-test-libraries: pip
-	@$(STEP) "Python libraries for the tests" $(PIP) --no-compile -r requirements-test.lock
-
-# apt needs none of our libraries, so it works on a second core while pip installs them.
-$(SYSTEM): MEANWHILE := debian-packages
-$(SYSTEM): $(READY) deploy/system/packages.py deploy/system/debs.py deploy/system/pinned.py deploy/system/browserlibs.py
-	@$(LOCKED) $(BIN)/hardway install-packages
-	@$(LOCKED) $(STEP) "container images" sh -c '$(BIN)/python -m deploy.images.standard && $(BIN)/python -m deploy.images.stock'
-	@$(AS_OWNER) touch $@
-
-$(CHECKS): $(READY) requirements-test.lock
-	@$(MAKE) --no-print-directory test-libraries
-	@$(AS_OWNER) touch $@
-
-$(DOCS): $(READY) requirements-docs.lock
-	@$(STEP) "Python libraries for the manual" $(PIP) -r requirements-docs.lock
-	@$(AS_OWNER) touch $@
-
-$(GROUP)%: $(TESTS)
-	@$(BIN)/python -m tests.programs.system $*
-	@$(AS_OWNER) touch $@
-
-$(GROUP)basic: $(READY) tests/programs/system.py deploy/system/packages.py deploy/system/debs.py deploy/system/pinned.py deploy/system/browserlibs.py
-	@$(BIN)/python -m tests.programs.system basic
-	@$(AS_OWNER) touch $@
-
-$(TESTS): $(CHECKS) $(GROUP)basic
-	@$(STEP) "container images" $(BIN)/python -m deploy.images.stock
-	@$(AS_OWNER) touch $@

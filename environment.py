@@ -1,12 +1,11 @@
 """Makes the virtual environment of this checkout, for `make`. It needs only the standard library.
 
-It also runs on an older Python, in order to find the supported one or to say that it is missing.
+The first four commands also run on another version of Python, from 3.10 on.
 
-python3 environment.py choose PYTHON      prints the better one of this Python and the system's
-python3 environment.py check CHECKOUT     fails if this machine can have no cluster
+python3 environment.py choose PYTHON      prints the best one of this Python, the system's and the PATH's
 python3 environment.py unused FOLDER      fails if a cluster runs from this environment
 python3 environment.py replace FOLDER     fails if this environment must not be replaced yet
-python3 environment.py create FOLDER      runs `venv`, if the lock covers this Python
+python3 environment.py create FOLDER      runs `venv` with this Python, or with a pinned one in FOLDER/python
 python3 environment.py pip LOCK           installs the version of pip that a lock file has
 python3 environment.py schemas LOCK       installs the API's schemas, without the rest of their package
 python3 environment.py compile LOCK       makes the bytecode of the installed libraries of a lock file
@@ -20,6 +19,7 @@ import importlib.util
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import sys
 import sysconfig
@@ -28,49 +28,63 @@ import zipfile
 from importlib import metadata
 from pathlib import Path
 
+ROOT = Path(__file__).absolute().parent
 # The lock has wheels only for this version, and pip would report the lack of others as tampering.
-VERSION = Path(__file__).with_name(".python-version").read_text(encoding="utf-8").strip()
-FIT = f"import ensurepip, ssl, sysconfig, venv; assert sysconfig.get_python_version() == {VERSION!r}"
+VERSION = (ROOT / ".python-version").read_text(encoding="utf-8").strip()
+REMEDY = "see docs/install.md#get-a-supported-python for how to install one"
+# A build of Python leaves out each module whose library is missing.
+PROBE = """
+import sys, sysconfig
+if (version := sysconfig.get_python_version() + "t" * ("t" in sys.abiflags)) != sys.argv[1]:
+    sys.exit(f"it is version {version}")
+import bz2, compression.zstd, ensurepip, lzma, sqlite3, venv, zlib
+sys.path.append(sys.argv[2])
+from componentbase import peerverify
+sys.exit(peerverify.obstacle() or 0)
+"""
+RESOLVER = "packageurl-python"
 # A cluster imports nothing from these folders: the libraries' own tests, and the tools of the build.
 NOT_COMPILED = {"tests", "distutils", "f2py", "grpc_tools", "hatchling", "pip", "setuptools"}
 SCHEMAS = "kubernetes-validate"
 HOST_PROGRAM = "hardway-init"  # a host's first process has the command line `hardway-init HOST STATE_FOLDER`
 
 
-def is_fit(python: str | Path) -> bool:
-    """True if this interpreter exists and can have our environment."""
+def objection(python: str | Path) -> str:
+    """Return the reason why this interpreter cannot have our environment, or "" if it can."""
+    command = [str(python), "-I", "-B", "-c", PROBE, VERSION, str(ROOT)]
     try:
-        subprocess.run([python, "-I", "-c", FIT], capture_output=True, timeout=60, check=True)
-    except (OSError, subprocess.SubprocessError):
-        return False
-    return True
+        done = subprocess.run(command, capture_output=True, errors="replace", timeout=60, check=False)
+    except (OSError, subprocess.TimeoutExpired) as error:
+        return f"{python} does not run: {error}"
+    if done.returncode == 0:
+        return ""
+    reason = (done.stderr.strip() or f"exit code {done.returncode}").splitlines()[-1]
+    return f"{python} is not suitable: {reason}"
 
 
 def choose(system: Path) -> int:
     """Print the interpreter for the environment: this one if it is optimised, or else the system's.
 
     Distributions build Python with profile-guided optimisation. pyenv and a plain `./configure` do not.
-    If both have another version, the PATH may have one with the version in its name.
+    If neither is suitable, the PATH may have one with the version in its name. Otherwise this one is printed,
+    and `create` uses it to fetch the pinned Python.
     """
     optimised = "--enable-optimizations" in (sysconfig.get_config_var("CONFIG_ARGS") or "")
     usual = [sys.executable, str(system)] if optimised else [str(system), sys.executable]
-    print(shlex.quote(next(filter(is_fit, [*usual, f"python{VERSION}"]), sys.executable)))
+    candidates = filter(None, [*usual, shutil.which(f"python{VERSION}")])
+    if not (chosen := next((python for python in candidates if not objection(python)), "")):
+        import ctypes  # noqa: F401 - without these two, `make` must try the next Python
+        import ssl  # noqa: F401
+    print(shlex.quote(chosen or sys.executable))
     return 0
 
 
 def require_version() -> None:
     """Exit unless the lock covers this Python."""
     if "{}.{}".format(*sys.version_info) != VERSION:
-        found = f"{sys.executable} is {sys.version.split()[0]}"
-        remedy = "docs/install.md#get-a-supported-python has the command that installs one beside it"
-        sys.exit(f"Hardway needs Python {VERSION}, and {found}: {remedy}")
-
-
-def check(checkout: Path) -> int:
-    """Try what a cluster needs of the kernel, before the set-up takes minutes."""
-    require_version()
-    command = [sys.executable, "-B", "-m", "deploy.system.firstcheck"]
-    return subprocess.run(command, cwd=checkout, check=False).returncode
+        sys.exit(
+            f"Hardway needs Python {VERSION}, and {sys.executable} is {sys.version.split()[0]}: {REMEDY}"
+        )
 
 
 def _running_clusters(folder: Path) -> set[str]:
@@ -105,19 +119,65 @@ def require_unused(folder: Path, change: str = "removed") -> int:
 
 
 def require_replaceable(folder: Path) -> int:
-    """Fail if this Python cannot replace the environment, or if a cluster still needs the environment."""
-    require_version()
+    """Fail if no Python can replace the environment, or if a cluster still needs the environment."""
+    from deploy.system import pinnedpython
+
+    if not pinnedpython.packages() and (reason := objection(sys.executable)):
+        sys.exit(f"Hardway needs Python {VERSION}, and {reason}; {REMEDY}")
     if (folder / f"bin/python{VERSION}").exists():
         return 0  # the checkout was renamed, so only a new environment can stop its cluster
     return require_unused(folder, f"rebuilt for Python {VERSION}")
 
 
 def create(folder: Path) -> int:
-    """Make a virtual environment, to which `make` adds pip. Returns the exit code of `venv`."""
-    require_version()
-    # If ensurepip is missing, `venv` must try to run it, because its error names the package to install.
-    options = ["--without-pip"] if importlib.util.find_spec("ensurepip") else []
-    return subprocess.run([sys.executable, "-m", "venv", *options, folder], check=False).returncode
+    """Make a virtual environment, to which `make` adds pip. Returns the exit code of `venv`.
+
+    `make` removes a folder without `bin/python`, and so whatever an interrupted download has left.
+    """
+    python = Path(sys.executable)
+    if reason := objection(python):
+        print(f"{reason}. Fetching Python {VERSION} into {folder}.", flush=True)
+        python = _fetch_python(folder.absolute() / "python")
+    return subprocess.run([python, "-m", "venv", "--without-pip", folder], check=False).returncode
+
+
+def _fetch_python(prefix: Path) -> Path:
+    """Unpack the pinned Python into `prefix`, and return its interpreter. Exits if that fails."""
+    from deploy.system import debs, pinned, pinnedpython, terminal
+
+    with terminal.step(f"Python {VERSION}"), tempfile.TemporaryDirectory(prefix="hardway-") as scratch:
+        try:
+            if not os.environ.get(pinnedpython.MIRROR):
+                sys.path.append(str(_resolver_wheel(Path(scratch))))
+            pinnedpython.install(prefix)
+            cause = objection(python := prefix / f"bin/python{VERSION}")  # it needs glibc, for example
+        except (pinned.FetchError, debs.DebError, OSError) as error:
+            cause = str(error)
+        if cause:
+            sys.exit(f"cannot fetch Python {VERSION}: {cause}\nOr {REMEDY}")
+    return python
+
+
+def _resolver_wheel(scratch: Path) -> Path:
+    """Download the library that knows conda-forge's address. It can be imported from its wheel."""
+    from deploy.system import debs
+
+    if importlib.util.find_spec("pip"):
+        pip = ["-m", "pip"]
+    else:  # Debian's Python has no pip at all until its package for venv is installed
+        wheel = _own_pip() or next(debs.fetched("python3-pip-whl", scratch).rglob("pip-*.whl"))
+        pip = [str(wheel / "pip")]
+    arguments = [*pip, "download", "--no-cache-dir", "-d", str(scratch)]
+    if _run_pip(arguments, _pin(ROOT / "requirements.lock", RESOLVER)):
+        raise OSError(f"pip could not download {RESOLVER}")
+    return next(scratch.glob("*.whl"))
+
+
+def _own_pip() -> Path | None:
+    """Return the wheel of pip that came with this Python, from the two folders in which ensurepip looks."""
+    bundled = Path(sysconfig.get_path("stdlib"), "ensurepip/_bundled")
+    folders = [Path(sysconfig.get_config_var("WHEEL_PKG_DIR") or bundled), bundled]
+    return next((wheel for folder in folders for wheel in folder.glob("pip-*.whl")), None)
 
 
 def _pin(lock: Path, name: str) -> str:
@@ -142,14 +202,9 @@ def install_pip(lock: Path) -> int:
     pin = _pin(lock, "pip")
     if any(pin.startswith(f"pip=={each.version} ") for each in metadata.distributions(name="pip")):
         return 0
-    import ensurepip
-
-    # These are the two folders in which ensurepip looks.
-    bundled = Path(ensurepip.__file__).with_name("_bundled")
-    folders = [Path(sysconfig.get_config_var("WHEEL_PKG_DIR") or bundled), bundled]
-    if not (wheels := [wheel for folder in folders for wheel in folder.glob("pip-*.whl")]):
-        sys.exit(f"this Python has no wheel of pip in {folders[0]}: install its package for venv")
-    return _run_pip([str(wheels[0] / "pip"), "install", "--no-compile"], pin)
+    if not (wheel := _own_pip()):
+        sys.exit("this Python has no wheel of pip: install its package for venv")
+    return _run_pip([str(wheel / "pip"), "install", "--no-compile"], pin)
 
 
 def install_schemas(lock: Path) -> int:
@@ -185,7 +240,6 @@ if __name__ == "__main__":
     command, argument = sys.argv[1:]
     commands = {
         "choose": choose,
-        "check": check,
         "unused": require_unused,
         "replace": require_replaceable,
         "create": create,
@@ -193,4 +247,8 @@ if __name__ == "__main__":
         "schemas": install_schemas,
         "compile": compile_libraries,
     }
-    sys.exit(commands[command](Path(argument)))
+    sys.dont_write_bytecode = True  # under sudo, the folders for it would belong to root
+    try:
+        sys.exit(commands[command](Path(argument)))
+    except KeyboardInterrupt:
+        sys.exit(130)

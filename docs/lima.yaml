@@ -11,7 +11,6 @@ provision:
       #!/bin/sh
       set -e
       export DEBIAN_FRONTEND=noninteractive
-      command -v python3.14 && exit
+      command -v make && exit
       apt-get update
-      apt-get install --yes git make pipx
-      UV_PYTHON_INSTALL_DIR=/opt/python UV_PYTHON_BIN_DIR=/usr/local/bin pipx run uv python install 3.14
+      apt-get install --yes git make python3

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import platform
 import runpy
 import shlex
 import shutil
@@ -52,18 +53,41 @@ def test_an_optimised_python_is_chosen(
     assert shlex.split(capsys.readouterr().out) == [sys.executable if own_is_chosen else str(link)]
 
 
-@pytest.mark.parametrize("command", ["create", "replace"])
-@pytest.mark.parametrize("minor", [13, 15])
-def test_a_python_outside_of_the_lock_gets_one_line(tmp_path: Path, minor: int, command: str) -> None:
-    program = (
-        f"import runpy, sys; sys.version_info = (3, {minor}); runpy.run_path('{SCRIPT}', None, '__main__')"
-    )
-    done = subprocess.run([sys.executable, "-c", program, command, tmp_path], capture_output=True, text=True)
-    (line,) = done.stderr.splitlines()
-    assert line.startswith("Hardway needs Python 3.14, and")
-    assert "docs/install.md#get-a-supported-python" in line
-    assert "\n## Get a supported Python\n" in SCRIPT.with_name("docs").joinpath("install.md").read_text()
-    assert list(tmp_path.iterdir()) == []
+@pytest.mark.parametrize(
+    ("difference", "reason"),
+    [
+        ("import sys", ""),
+        ("import _ssl; vars(_ssl).pop('__file__', None)", "it hides OpenSSL's functions"),  # as in uv's build
+        ("import sys; sys.modules['_zstd'] = None", "_zstd"),
+        ("import sys; sys.modules['ensurepip'] = None", "ensurepip"),
+        ("import sysconfig; sysconfig.get_python_version = lambda: '3.99'", "it is version 3.99"),
+        ("import sys; sys.abiflags = 't'", f"it is version {environment.VERSION}t"),
+    ],
+)
+def test_a_python_on_which_hardway_behaves_differently_is_not_suitable(
+    tmp_path: Path, difference: str, reason: str
+) -> None:
+    venv.create(tmp_path, symlinks=True)
+    (next(tmp_path.glob("lib/*/site-packages")) / "difference.pth").write_text(difference)
+    objection = environment.objection(tmp_path / "bin/python")
+    assert reason in objection and bool(objection) == bool(reason) and "\n" not in objection
+
+
+def test_a_system_without_a_pinned_python_keeps_its_environment_and_gets_one_line(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(platform, "machine", lambda: "riscv64")
+    assert environment.require_replaceable(tmp_path) == 0
+    monkeypatch.setattr(sys, "executable", "/bin/false")
+    with pytest.raises(SystemExit, match=r"^Hardway needs Python 3.*install\.md#get-a-supported-python.*$"):
+        environment.require_replaceable(tmp_path)
+
+
+def test_the_package_is_not_built_on_another_version(monkeypatch: pytest.MonkeyPatch) -> None:
+    environment.require_version()
+    monkeypatch.setattr(environment, "VERSION", "3.99")
+    with pytest.raises(SystemExit, match=r"^Hardway needs Python 3\.99, and "):
+        environment.require_version()
 
 
 @pytest.mark.parametrize(
@@ -119,7 +143,7 @@ def test_a_supported_python_is_found_beside_an_old_one(
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr(sys, "executable", "/bin/false")
     assert runpy.run_path(str(SCRIPT))["choose"](Path("/bin/false")) == 0
-    assert capsys.readouterr().out == "python3.14\n"
+    assert shlex.split(capsys.readouterr().out) == [str(tmp_path / "python3.14")]
 
 
 @pytest.mark.medium
