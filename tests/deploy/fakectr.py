@@ -17,7 +17,7 @@ from deploy.images.load import Loader
 # names have been written. The file .slow has the number of calls that fail next,
 # and .no-VERB makes one verb fail. An import lasts while .unpacking exists, and .usage lists the snapshots.
 CTR = """
-import io, json, pathlib, sys, tarfile, time
+import json, pathlib, sys
 store, command, *names = pathlib.Path(sys.argv[1]), *sys.argv[3:]
 slow = store.with_suffix(".slow")
 if slow.exists() and (failures := int(slow.read_text())):
@@ -41,6 +41,7 @@ elif command == "label":
     assert names[0] in images and names[1] == "io.cri-containerd.pinned=pinned"
     labels.write_text(" ".join([*labelled, names[0]]))
 elif command == "import":
+    import io, tarfile, time
     tar = tarfile.open(fileobj=io.BytesIO(sys.stdin.buffer.read()))
     while store.with_suffix(".unpacking").exists():
         time.sleep(0.01)

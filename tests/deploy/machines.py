@@ -13,7 +13,7 @@ from hardway.cli import app
 
 # A folder holds the programs that only its machine has. `-W` connects to the port in its file `port`.
 SSH = """
-import os, socket, sys, threading
+import os, sys
 *_, before, last = sys.argv
 forwards = "-W" in sys.argv
 address = (last if forwards else before).rpartition("@")[2]
@@ -26,6 +26,7 @@ if not forwards:
     os.execvp("sh", ["sh", "-c", last])
 if not os.path.exists(folder + "/port"):
     sys.exit("channel 0: open failed: connect failed: Connection refused\\nstdio forwarding failed")
+import socket, threading  # only here, because they double the time of a start
 far = socket.create_connection(("127.0.0.1", int(open(folder + "/port").read())))
 def give():
     while data := os.read(0, 65536):

@@ -19,8 +19,8 @@ from deploy.plan.configs import Machine
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, Host, load
 from etcdlite.wal.disk import PosixDisk
-from pki import layout
 from tests.deploy import benchmark
+from tests.support.keys import write_keys
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 MACHINE = Machine(restrict_oom=False)
@@ -30,7 +30,7 @@ MACHINE = Machine(restrict_oom=False)
 def made(tmp_path_factory: pytest.TempPathFactory) -> Plan:
     """The directories of the hosts, as they are when the hosts start."""
     run = Plan(TOPOLOGY, State("lab", tmp_path_factory.mktemp("state")))
-    layout.generate(run.state.root, TOPOLOGY.cluster_names())
+    write_keys(run.state.root, TOPOLOGY.cluster_names())
     old = os.umask(0o022)
     for host in TOPOLOGY.hosts:
         hosts.prepare(run.state, HostPlan(host=host, units=(), files=run.files(host, MACHINE)))

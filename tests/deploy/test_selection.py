@@ -21,6 +21,7 @@ from deploy.topology import Topology, TopologyError
 from hardway.status import listing
 from pki import exported, kubeconfig, layout
 from tests.deploy import machines, rootlesslock
+from tests.support.keys import write_keys
 
 TEXT = """\
 name: small
@@ -55,7 +56,7 @@ def made(file: Path, place: str = ".state/small", *, runs: bool = False) -> Stat
 
 def with_keys(file: Path) -> State:
     state, loaded = made(file), topology.load(file)
-    layout.generate(state.root, loaded.cluster_names())
+    write_keys(state.root, loaded.cluster_names())
     for host in loaded.hosts:
         state.host(host.name).mkdir(parents=True)
     return state

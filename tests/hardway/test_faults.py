@@ -31,7 +31,7 @@ from pki import kubeconfig
 from tests.hardway import threadproxy
 from tests.hardway.caller import Caller, config_map
 
-pytestmark = pytest.mark.medium
+pytestmark = [pytest.mark.medium, pytest.mark.fork_group("fixture-hardway")]
 
 
 @pytest.fixture(scope="module", autouse=True)

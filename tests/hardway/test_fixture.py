@@ -17,7 +17,7 @@ from hardway.testing.controlplane import access
 from tests.hardway.caller import Caller, config_map
 from tests.hardway.crd import CRD
 
-pytestmark = pytest.mark.medium
+pytestmark = [pytest.mark.medium, pytest.mark.fork_group("fixture-hardway")]
 HOLD = {"finalizers": ["example.com/hold"]}
 ROLES = "/apis/rbac.authorization.k8s.io/v1/clusterroles"
 

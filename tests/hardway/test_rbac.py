@@ -17,7 +17,7 @@ from hardway.testing.operators import rbac
 from tests.hardway.caller import Caller, config_map
 from tests.hardway.crd import CRD
 
-pytestmark = pytest.mark.medium
+pytestmark = [pytest.mark.medium, pytest.mark.fork_group("fixture-hardway")]
 
 AS_DEPLOYED = """
 apiVersion: v1

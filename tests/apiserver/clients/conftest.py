@@ -59,14 +59,14 @@ WIDGETS: dict[str, Any] = {
 }
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Running]:
     require("etcd", "kubectl")
     with running(tmp_path_factory.mktemp("clients")) as started:
         yield started
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def kubectl(server: Running) -> Kubectl:
     def call(*arguments: str, stdin: str = "", fails: bool = False) -> str:
         command = [
@@ -82,7 +82,7 @@ def kubectl(server: Running) -> Kubectl:
     return call
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def widgets(kubectl: Kubectl) -> str:
     """Create the CRD and wait until it is established. Returns its group and version."""
     kubectl("apply", "-f", "-", stdin=json.dumps(WIDGETS))

@@ -16,7 +16,7 @@ from componentbase import tlsutil
 from tests.apiserver.devserver import Running, running
 from tests.apiserver.registry.managedfields import owned
 
-pytestmark = [pytest.mark.medium, pytest.mark.needs("etcd", "kubectl")]
+pytestmark = [pytest.mark.medium, pytest.mark.needs("etcd", "kubectl"), pytest.mark.fork_group("clients")]
 
 MANIFEST = """
 apiVersion: apps/v1

@@ -8,7 +8,7 @@ import pytest
 
 from tests.apiserver.clients.conftest import Kubectl
 
-pytestmark = pytest.mark.medium
+pytestmark = [pytest.mark.medium, pytest.mark.fork_group("clients")]
 
 WIDGET = "apiVersion: clients.example.com/v1\nkind: Widget\nmetadata: {name: %s}\nspec: {size: %d}\n"
 

@@ -11,9 +11,11 @@ import pytest
 from tests.apiserver.devserver import Running
 
 # A watch that is left early leaves its socket to the garbage collector.
-pytestmark = pytest.mark.filterwarnings(
-    "ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning"
-)
+pytestmark = [
+    pytest.mark.medium,
+    pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning"),
+    pytest.mark.fork_group("clients"),
+]
 
 
 @pytest.fixture(scope="module")

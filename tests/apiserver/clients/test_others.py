@@ -25,6 +25,7 @@ pytestmark = [
         "ignore::pytest.PytestUnraisableExceptionWarning",
         "ignore::DeprecationWarning",
     ),
+    pytest.mark.fork_group("clients"),
 ]
 
 

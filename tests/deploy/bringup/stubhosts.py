@@ -7,12 +7,10 @@ These commands use a host's process: they write through its root, enter its name
 from __future__ import annotations
 
 import contextlib
-import functools
 import json
 import shutil
 import subprocess
 import sys
-import tempfile
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -27,7 +25,7 @@ from deploy.plan import sizes
 from deploy.plan.state import State
 from deploy.plan.units import unit_names
 from deploy.topology import API_PORT, ROUTER, Topology
-from pki import layout
+from tests.support.keys import write_keys
 from tests.support.needs import require
 
 DOCUMENT = sizes.sized(clusters.read(clusters.DEFAULT), 1, 2) | {"runtime": "embedded"}
@@ -68,18 +66,7 @@ class TemporaryState(State):
     def with_keys(self) -> None:
         """Make the state folder with the keys of SMALL."""
         self.make()
-        for name, (content, mode) in _keys().items():
-            (self.root / name).parent.mkdir(parents=True, exist_ok=True)
-            (self.root / name).write_bytes(content)
-            (self.root / name).chmod(mode)
-
-
-@functools.cache
-def _keys() -> dict[Path, tuple[bytes, int]]:
-    with tempfile.TemporaryDirectory() as folder:
-        layout.generate(Path(folder), SMALL.cluster_names())
-        files = filter(Path.is_file, Path(folder).rglob("*"))
-        return {file.relative_to(folder): (file.read_bytes(), file.stat().st_mode) for file in files}
+        write_keys(self.root, SMALL.cluster_names())
 
 
 class StubHosts:

@@ -35,11 +35,11 @@ from hardway.cli import (
     table,
 )
 from hardway.cli.context import Context
-from pki import layout
 from tests.deploy.machines import DOCUMENT
 from tests.hardway.supervisors import FolderState, sized
 from tests.support import memoryapi
 from tests.support.fakehost import FakeHosts
+from tests.support.keys import write_keys
 
 pytestmark = pytest.mark.usefixtures("run_folder")  # a running cluster may have the same address
 PARSER, SMALL, FAR = app.parser(), sized(1, 2), topology.parse(DOCUMENT)
@@ -76,7 +76,7 @@ def user(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> User:
 
 @pytest.fixture
 def server(user: User) -> Iterator[memoryapi.Server]:
-    layout.generate(user.state.root, SMALL.cluster_names())
+    write_keys(user.state.root, SMALL.cluster_names())
     with memoryapi.serving() as made:
         yield made
 
@@ -116,7 +116,7 @@ def test_a_mistake_is_named(user: User, line: str, message: str) -> None:
     ],
 )
 def test_a_mistake_on_machines_is_named(user: User, line: str, message: str) -> None:
-    layout.generate(user.state.root, FAR.cluster_names())
+    write_keys(user.state.root, FAR.cluster_names())
     with pytest.raises(ValueError, match=message):
         user.types(line, FAR)
 

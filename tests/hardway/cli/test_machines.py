@@ -35,10 +35,11 @@ from tests.deploy import archives
 from tests.deploy.machines import DOCUMENT, HOSTS, SUBNET, Machines, python_script
 from tests.hardway.cli import reach
 from tests.hardway.why import cluster
+from tests.support.keys import write_keys
 from tests.support.otherapi import listening
 from tests.support.ports import free_port
 
-pytestmark = pytest.mark.medium
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
@@ -82,7 +83,7 @@ def server(pki: Path, responses: Mapping[str, str]) -> Iterator[int]:
 def make_pki_without_an_api(machines: Machines) -> None:
     """`why` first tries the server of the kubeconfig. That must not be an address of a real network."""
     on_loopback = json.loads(json.dumps(DOCUMENT).replace(SUBNET, "127.9.7."))
-    layout.generate(machines.state, topology.parse(on_loopback).cluster_names())
+    write_keys(machines.state, topology.parse(on_loopback).cluster_names())
 
 
 def test_why_asks_the_scheduler_that_leads(machines: Machines, capsys: pytest.CaptureFixture[str]) -> None:
@@ -142,7 +143,7 @@ def api(
     objects: Mapping[str, Object] = MappingProxyType({}),
 ) -> Iterator[None]:
     """The cluster's API with these lists and objects, by their paths. Other lists are empty."""
-    layout.generate(machines.state, topology.parse(DOCUMENT).cluster_names())
+    write_keys(machines.state, topology.parse(DOCUMENT).cluster_names())
     responses = {path: json.dumps({"items": lists.get(path, ())}) for path in {*PATHS.values(), *lists}}
     responses |= {path: json.dumps(found) for path, found in objects.items()}
     admin = machines.state / "pki" / "commands.kubeconfig"

@@ -18,9 +18,9 @@ from hardway.develop.restart import Restart
 from hardway.probes import health
 from hardway.status import outdated
 from ociimage import ownimages
-from pki import layout
 from tests.hardway.supervisors import MemoryPlan, running, sized
 from tests.support import memoryapi
+from tests.support.keys import write_keys
 
 pytestmark = pytest.mark.medium
 SMALL = sized(1, 1, runtime="embedded")
@@ -68,7 +68,7 @@ class Cluster:
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[Cluster]:
     plan = running(SMALL, tmp_path)
-    layout.generate(plan.state.root, SMALL.cluster_names())
+    write_keys(plan.state.root, SMALL.cluster_names())
     with memoryapi.serving() as server:
         server.create("/api/v1/namespaces/kube-system/serviceaccounts", {"metadata": {"name": "default"}})
         yield Cluster(plan, server)

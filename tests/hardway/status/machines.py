@@ -13,10 +13,10 @@ import yaml
 from deploy import topology
 from deploy.machines import plan
 from kubeclient.resources import NODES
-from pki import layout
 from tests.deploy.machines import Machines, python_script
 from tests.hardway.status.servers import ServedApi, cluster_dns, serving, tls
 from tests.hardway.why import cluster
+from tests.support.keys import write_keys
 
 SUBNET = "127.9.8."
 SYSTEMCTL = """#!/bin/sh
@@ -57,7 +57,7 @@ class RunningMachines(Machines):
         self.api = ServedApi([cluster.made(NODES, host.name, status=ready) for host in self.topology.nodes])
         self.api.objects += [cluster.lease(name, 1) for name in ("kube-scheduler", "kube-controller-manager")]
         self.api.objects += cluster_dns(self.topology)
-        layout.generate(self.state, self.topology.cluster_names())
+        write_keys(self.state, self.topology.cluster_names())
 
     def set_unit(self, host: str, name: str, state: str = "running", restarts: int = 0) -> None:
         """Write what `systemctl show` prints. A unit has started when the machine did."""

@@ -23,10 +23,10 @@ from hardway.cli.context import Context
 from hardway.probes import health
 from hardway.status.inspector import Inspector
 from kubeclient.resources import NODES
-from pki import layout
 from tests.hardway.status.servers import Respond, ServedApi, cluster_dns, serving, tls
 from tests.hardway.why import cluster
 from tests.support.fakehost import FakeHost, FakeHosts
+from tests.support.keys import write_keys
 
 LAB = load(TOPOLOGIES / "lab.yaml")
 SMALL = replace(LAB, hosts=tuple(host for host in LAB.hosts if not host.name.endswith(("-1", "-2"))))
@@ -77,7 +77,7 @@ class World(contextlib.ExitStack):
             for name, fake in FakeHosts(topology, folder / "planned").items()
         }
         self.pki = self.state.root / "pki"
-        layout.generate(self.state.root, topology.cluster_names())
+        write_keys(self.state.root, topology.cluster_names())
         self.state.run.mkdir()
         self.state.router_netns.touch()
         ready = cluster.conditions(Ready="True")

@@ -21,6 +21,7 @@ from hardway.chaos.faults.hosts import faketime_environment, faketime_library
 from hardway.chaos.targets import Target
 from pki import layout
 from pki.certs import chain_flaw, time_flaw
+from tests.support.keys import write_keys
 
 FILE = TOPOLOGIES / "lab.yaml"
 NOW = datetime.datetime(2026, 1, 1, tzinfo=datetime.UTC)
@@ -85,7 +86,7 @@ def test_undoing_on_a_host_that_is_down_does_nothing(
 ) -> None:
     """A host can lose power while a fault is active. The fault's traces are then gone, too."""
     monkeypatch.setattr("hardway.chaos.faults.hosts.power_on", lambda cluster, hosts: None)
-    layout.generate(cluster.state.root, cluster.topology.cluster_names())
+    write_keys(cluster.state.root, cluster.topology.cluster_names())
     chosen = FAULTS[getattr(entry, "name", "")]
     unit = chosen.unit or ("apiserver" if chosen.target == "unit" else None)
     fault = chosen.build(cluster, (Target("controller-0", unit),), chosen.values({}), "key")
