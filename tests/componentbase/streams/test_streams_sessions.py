@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
+from componentbase import virtualtime
 from componentbase.streams import websocket
 from componentbase.streams.session import QUEUE, Session
 from componentbase.streams.websocket import Channels, HandshakeError, Tunnel, WebSocket, handshake
@@ -24,7 +25,7 @@ def talk(dialogue: Callable[[Session, Session], Awaitable[None]]) -> None:
             client.close()
             server.close()
 
-    asyncio.run(both())
+    virtualtime.run(both())
 
 
 def test_both_directions_and_half_close() -> None:
@@ -70,7 +71,7 @@ def test_a_stream_ends_with_one_frame(steps: tuple[str, str]) -> None:
             await getattr(stream, step)()
             assert right.inbox.qsize() == 1
 
-    asyncio.run(test())
+    virtualtime.run(test())
 
 
 def test_a_stream_beyond_the_limit_is_refused_until_another_is_reset(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -185,7 +186,7 @@ def test_channels_and_the_close_signal_of_v5() -> None:
         await left.close()
         assert await server.receive() is None
 
-    asyncio.run(asyncio.wait_for(dialogue(), 5))
+    virtualtime.run(asyncio.wait_for(dialogue(), 5))
 
 
 @pytest.mark.parametrize("protocol", [websocket.V5, websocket.V4_BASE64, websocket.TUNNEL])
@@ -200,7 +201,7 @@ def test_a_stream_comes_in_messages_that_small_clients_take(protocol: str) -> No
         await Channels(right, protocol).send(1, data)
         return [(await Channels(left, protocol).receive())[1] for _ in range(3)]
 
-    received = asyncio.run(asyncio.wait_for(dialogue(), 5))
+    received = virtualtime.run(asyncio.wait_for(dialogue(), 5))
     assert [len(piece) for piece in received] == [32768, 32768, 4464]
     assert b"".join(received) == data
 
@@ -213,7 +214,7 @@ def test_v4_has_no_close_signal() -> None:
         await client.send(255, b"x")
         assert await server.receive() == (255, b"x")
 
-    asyncio.run(asyncio.wait_for(dialogue(), 5))
+    virtualtime.run(asyncio.wait_for(dialogue(), 5))
 
 
 @pytest.mark.parametrize(
@@ -238,7 +239,7 @@ def test_older_channels(protocol: str, sent: bytes) -> None:
             with pytest.raises(ConnectionResetError, match="malformed Base64"):
                 await server.receive()
 
-    asyncio.run(asyncio.wait_for(dialogue(), 5))
+    virtualtime.run(asyncio.wait_for(dialogue(), 5))
 
 
 def test_a_client_may_name_no_protocol() -> None:
@@ -269,7 +270,7 @@ def test_a_session_through_a_tunnel() -> None:
             client.close()
             server.close()
 
-    asyncio.run(asyncio.wait_for(dialogue(), 5))
+    virtualtime.run(asyncio.wait_for(dialogue(), 5))
 
 
 class FullWire(Wire):
@@ -295,4 +296,4 @@ def test_the_end_reaches_a_peer_that_only_sends() -> None:
             group.create_task(send_all_and_listen())
             group.create_task(server.finish())
 
-    asyncio.run(asyncio.wait_for(dialogue(), 3))
+    virtualtime.run(asyncio.wait_for(dialogue(), 3))
