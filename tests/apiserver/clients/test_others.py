@@ -88,28 +88,26 @@ def test_lightkube(server: Running, widgets: str) -> None:
 # The package warns about every version that is newer than itself.
 @pytest.mark.filterwarnings("ignore:Kubernetes version .* is not supported:UserWarning")
 def test_kr8s(server: Running, widgets: str) -> None:
-    library: Any = importlib.import_module("kr8s")
-    api = library.api(kubeconfig=str(server.admin))
-    objects: Any = importlib.import_module("kr8s.objects")
-    found = objects.ConfigMap(
-        {
-            "apiVersion": "v1",
-            "kind": "ConfigMap",
-            "metadata": {"name": "kr", "namespace": "default"},
-            "data": {"a": "1"},
-        },
-        api=api,
-    )
-    found.create()
-    found.patch({"data": {"b": "2"}})
-    found.refresh()
-    assert found.data == {"a": "1", "b": "2"}
-    found.label(tier="x")
-    assert [item.name for item in api.get("configmaps", namespace="default", label_selector="tier=x")] == [
-        "kr"
-    ]
-    found.delete()
-    assert not found.exists()
+    """Its blocking API would leave a thread with an open connection in this process."""
+    library: Any = importlib.import_module("kr8s.asyncio")
+    metadata = {"name": "kr", "namespace": "default"}
+    content = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"a": "1"}}
+
+    async def body() -> None:
+        api = await library.api(kubeconfig=str(server.admin))
+        found = await library.objects.ConfigMap(content, api=api)
+        await found.create()
+        await found.patch({"data": {"b": "2"}})
+        await found.refresh()
+        assert found.data == {"a": "1", "b": "2"}
+        await found.label(tier="x")
+        labelled = api.get("configmaps", namespace="default", label_selector="tier=x")
+        assert [item.name async for item in labelled] == ["kr"]
+        await found.delete()
+        assert not await found.exists()
+        await api._session.aclose()  # kr8s has no public way to close it
+
+    asyncio.run(body())
 
 
 OPERATOR = """
