@@ -194,6 +194,7 @@ def test_up_names_at_once_what_a_plain_container_lacks() -> None:
     assert "--privileged" in done.stderr and "hardway api --level nodes" in done.stderr
 
 
+@pytest.mark.medium
 @pytest.mark.needs("root", "setpriv")
 def test_a_skip_in_a_worker_counts_once(tmp_path: Path) -> None:
     run = [sys.executable, "-m", "pytest", "--forks=1", f"--basetemp={tmp_path}/tmp"]

@@ -49,7 +49,7 @@ def test_the_lines_of_progress_are_few_however_long_a_run_takes(
     assert len(others) == lines and all(line.endswith(" of 1000 tests") for line in others)
 
 
-@pytest.mark.medium
+@pytest.mark.slow
 @pytest.mark.parametrize("forks", ["--forks=0", "--forks=2"])
 def test_progress_replaces_the_dots_but_not_the_report(tmp_path: Path, forks: str) -> None:
     command = ["-m", "pytest", "-q", "-p", "tests.conftest", "--progress=part", forks]
@@ -72,7 +72,7 @@ def test_a_static_check_shows_its_output_only_if_it_fails(status: int) -> None:
         assert code == 0 and output.endswith(" s  verify: lint\n") and output.count("\n") == 1
 
 
-@pytest.mark.medium
+@pytest.mark.slow
 @pytest.mark.needs("root", "kubectl", "containerd")
 @pytest.mark.parametrize("forks", ["--forks=0", "--forks=1"])
 def test_a_shared_cluster_that_cannot_start_ends_the_run(tmp_path: Path, forks: str) -> None:
