@@ -1,20 +1,22 @@
-"""Every shipped drill starts, judges repairs correctly, and resets on the default cluster.
+"""Every shipped drill starts, accepts its own repair, and resets on the default cluster.
 
-`HARDWAY_DRILL_STATE=FOLDER` uses a cluster that is up, and `-k NAME` proves one drill.
+A sample of the other repairs is tried too: those under `proof` in a drill, and those in `solutions/`.
+`HARDWAY_DRILL_STATE=FOLDER` uses a cluster that is up, and `HARDWAY_LONG=1 ... -k NAME` tries all of a drill.
 """
 
 from __future__ import annotations
 
+import itertools
 import json
 import os
 import sys
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import AbstractContextManager, contextmanager
-from dataclasses import replace
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -27,30 +29,20 @@ from tests.e2e.cluster import Cluster, run
 from tests.hardway.drills.examples import EXAMPLE
 from tests.hardway.drills.sample_solutions import SOLUTIONS, Solution, assert_verdict
 from tests.support import forks
+from tests.support.seeds import sample
 
 pytestmark = [
     pytest.mark.cluster,
+    pytest.mark.minutes(6),
     pytest.mark.timeout(1800),
     pytest.mark.needs("root", "kubectl", "containerd"),
 ]
 SHIPPED = map(load, sorted(catalogue.SHIPPED.glob("*.yaml")))
 DRILLS = {each.name: each for each in SHIPPED if "kubeadm" not in each.needs}  # tests/bare has the others
 SIDE_BY_SIDE = 6
-ALONE = [
-    name for name, drill in DRILLS.items() if drill.changes_hosts or "kubectl taint" in str(drill.breaks)
-]
-# Sorted so that the solutions of one drill, which cannot run in parallel, are far apart.
-INTERLEAVED = sorted((each for each in SOLUTIONS if each.drill in DRILLS), key=lambda each: each.name)
-# These drills break one worker, and their checks pass even while the other workers have the same fault.
-ON_ONE_WORKER = (
-    "logs-are-refused",
-    "names-fail-on-one-node",
-    "node-not-ready",
-    "node-runs-nothing",
-    "node-stays-silent",
-    "pod-comes-back",
-    "static-pod-is-missing",
-)
+IN_ONE_GROUP = 6
+ALONE = [each for each in DRILLS.values() if each.changes_hosts or "kubectl taint" in str(each.breaks)]
+CONTAINED = [each for each in DRILLS.values() if each not in ALONE]
 
 
 @pytest.fixture(scope="module")
@@ -58,7 +50,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """The default cluster, with objects of a user."""
     given = os.environ.get("HARDWAY_DRILL_STATE")
     state = Path(given).absolute() if given else tmp_path_factory.mktemp("drills") / "state"
-    name = f"drilled{forks.worker_name()}"  # it decides the address
+    name = f"drilled{forks.worker_pid()}"  # it decides the address
     made = Cluster(state / "topology.yaml", state)
     try:
         if not given:
@@ -70,34 +62,18 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield made
     finally:
         if not given:
-            made.hardway("clean", timeout=120)
+            made.hardway("clean", "--grace-period=0", timeout=120)
 
 
-def selected(request: pytest.FixtureRequest, test: Callable[..., None], parameter: str) -> list[Any]:
-    """Return the values of a test's parameter that this session runs."""
-    return [
-        item.callspec.params[parameter]
-        for item in request.session.items
-        if isinstance(item, pytest.Function) and item.function is test
-    ]
-
-
-def prepared(cluster: Cluster, drill: Drill) -> engine.Run:
+@contextmanager
+def planted(cluster: Cluster, drill: Drill, aside: Path) -> Iterator[engine.Run]:
+    """Start a drill. Afterwards, `reset` must give a healthy cluster that has the user's objects."""
     loaded = topology.load(cluster.topology)
     state = State(loaded.name, cluster.state)
     loaded = runtimes.settled(loaded, state)[0]
     engine.refuse_unfit(loaded, state, drill)
-    return engine.prepare(loaded, state, drill, f"t-{drill.name}")[0]
-
-
-def planted(cluster: Cluster, drill: Drill, aside: Path) -> AbstractContextManager[engine.Run]:
-    started = prepared(cluster, drill)
-    return broken(cluster, started, started.remember(), aside)
-
-
-@contextmanager
-def broken(cluster: Cluster, started: engine.Run, before: engine.Memory, aside: Path) -> Iterator[engine.Run]:
-    """Start a drill. Afterwards, `reset` must give a healthy cluster that has the user's objects."""
+    started = engine.prepare(loaded, state, drill, f"t-{drill.name}")[0]
+    before = started.remember()
     try:
         started.plant()
         yield started
@@ -123,147 +99,114 @@ def assert_why_names_the_cause(cluster: Cluster, started: engine.Run) -> None:
     assert engine.wait(missing, 45) == "", said
 
 
-def prove(cluster: Cluster, drill: Drill, aside: Path) -> None:
+def own_repair(cluster: Cluster, started: engine.Run) -> None:
+    drill = started.drill
+    started.await_symptom()
+    assert started.evaluate().unmet
+    if drill.object:
+        assert_why_names_the_cause(cluster, started)
+    started.executor.run(drill.solve, "solve")
+    assert started.await_repair() == engine.CheckResult(
+        [started.executor.fill(goal) for goal in (*drill.check, *drill.experiments)]
+    )
+
+
+def failed_repairs(cluster: Cluster, started: engine.Run) -> None:
+    drill = started.drill
+    if not drill.changes_hosts or drill.wrong:  # a node takes most of a minute to become NotReady
+        started.await_symptom()
+    for field, steps in (("half", drill.half), ("wrong", drill.wrong)):
+        started.executor.run(steps, field)
+        assert not steps or started.await_repair(3).unmet, f"the check passes after `{field}`"
+
+
+def other_repair(cluster: Cluster, started: engine.Run) -> None:
+    started.await_symptom()
+    started.executor.run(started.drill.other, "other")
+    assert not (result := started.await_repair()).unmet, result
+
+
+def sample_solution(solution: Solution, cluster: Cluster, started: engine.Run) -> None:
+    started.await_symptom()
+    assert_verdict(started, solution)
+
+
+@dataclass(frozen=True)
+class Proof:
+    """One start of a drill, with what is tried before its reset."""
+
+    drill: str
+    name: str
+    attempt: Callable[[Cluster, engine.Run], None]
+
+    def __str__(self) -> str:
+        return f"{self.drill}-{self.name}"
+
+    def run(self, cluster: Cluster, aside: Path) -> None:
+        with planted(cluster, DRILLS[self.drill], aside) as started:
+            self.attempt(cluster, started)
+
+
+def proofs_of(drill: Drill) -> Iterator[Proof]:
     # The failed repairs come first. `solve` may change the cluster for good, as a restore does etcd's ID.
-    with planted(cluster, drill, aside) as started:
-        if not drill.changes_hosts or drill.wrong:  # a node takes most of a minute to become NotReady
-            started.await_symptom()
-        for field, steps in (("half", drill.half), ("wrong", drill.wrong)):
-            started.executor.run(steps, field)
-            assert not steps or started.await_repair(3).unmet, f"the check passes after `{field}`"
-    with planted(cluster, drill, aside) as started:
-        started.await_symptom()
-        assert started.evaluate().unmet
-        if drill.object:
-            assert_why_names_the_cause(cluster, started)
-        started.executor.run(drill.solve, "solve")
-        assert started.await_repair() == engine.CheckResult(
-            [started.executor.fill(goal) for goal in (*drill.check, *drill.experiments)]
-        )
+    yield Proof(drill.name, "half-and-wrong", failed_repairs)
+    yield Proof(drill.name, "solve", own_repair)
     if drill.other:
-        with planted(cluster, drill, aside) as started:
-            started.await_symptom()
-            started.executor.run(drill.other, "other")
-            assert not (result := started.await_repair()).unmet, result
+        yield Proof(drill.name, "other", other_repair)
+    for solution in SOLUTIONS:
+        if solution.drill == drill.name:
+            yield Proof(drill.name, solution.name, partial(sample_solution, solution))
+
+
+def chosen(drills: list[Drill], further: int) -> list[Proof]:
+    """Each drill's own repair, and a sample of the further proofs."""
+    proofs = [proof for drill in drills for proof in proofs_of(drill)]
+    sampled = sample([proof for proof in proofs if proof.attempt is not own_repair], further)
+    return [proof for proof in proofs if proof.attempt is own_repair or proof in sampled]
 
 
 @pytest.fixture(scope="module")
-def contained(
+def outcomes(
     cluster: Cluster, request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[dict[str, Future[None]]]:
-    """The proofs of the chosen drills that stay in their namespaces. They run side by side."""
-    chosen = selected(request, test_a_drill_in_its_namespace, "name")
+) -> Iterator[dict[Proof, Future[None]]]:
+    """Run the selected proofs of the drills that stay in their namespaces, side by side."""
+    selected: list[Proof] = [
+        item.callspec.params["proof"]
+        for item in request.session.items
+        if isinstance(item, pytest.Function) and item.function is test_a_drill_in_its_namespace
+    ]
+    locks, aside = {name: threading.Lock() for name in DRILLS}, tmp_path_factory.mktemp("aside")
+
+    def run_in_turn(proof: Proof) -> None:
+        with locks[proof.drill]:  # a drill may have objects outside its namespace
+            proof.run(cluster, aside)
+
+    selected.sort(key=lambda proof: proof.name)  # so that the proofs of one drill are far apart
     with ThreadPoolExecutor(SIDE_BY_SIDE) as pool:
-        yield {
-            name: pool.submit(prove, cluster, DRILLS[name], tmp_path_factory.mktemp(name)) for name in chosen
-        }
+        yield {proof: pool.submit(run_in_turn, proof) for proof in selected}
         pool.shutdown(cancel_futures=True)
 
 
-@pytest.mark.fork_group("contained")  # their fixture proves all of them
-@pytest.mark.parametrize("name", [name for name in DRILLS if name not in ALONE])
-def test_a_drill_in_its_namespace(contained: dict[str, Future[None]], name: str) -> None:
-    contained[name].result()
-
-
-@pytest.mark.parametrize("name", [pytest.param(name, marks=pytest.mark.fork_group(name)) for name in ALONE])
-def test_a_drill_that_needs_the_whole_cluster(cluster: Cluster, name: str, tmp_path: Path) -> None:
-    prove(cluster, DRILLS[name], tmp_path)
-
-
-def try_solution(cluster: Cluster, solution: Solution, aside: Path) -> None:
-    with planted(cluster, DRILLS[solution.drill], aside) as started:
-        started.await_symptom()
-        assert_verdict(started, solution)
-
-
-@pytest.fixture(scope="module")
-def tried(
-    cluster: Cluster, request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[dict[Solution, Future[None]]]:
-    """Try the selected solutions of the namespace drills in parallel, but only one per drill at a time."""
-    chosen = selected(request, test_a_solution_in_its_namespace, "solution")
-    locks, aside = {name: threading.Lock() for name in DRILLS}, tmp_path_factory.mktemp("solutions")
-
-    def try_in_turn(solution: Solution) -> None:
-        with locks[solution.drill]:
-            try_solution(cluster, solution, aside)
-
-    with ThreadPoolExecutor(SIDE_BY_SIDE) as pool:
-        yield {solution: pool.submit(try_in_turn, solution) for solution in chosen}
-        pool.shutdown(cancel_futures=True)
-
-
-@pytest.mark.fork_group("tried")  # their fixture tries all of them
-@pytest.mark.parametrize("solution", [each for each in INTERLEAVED if each.drill not in ALONE], ids=str)
-def test_a_solution_in_its_namespace(tried: dict[Solution, Future[None]], solution: Solution) -> None:
-    tried[solution].result()
-
-
-def try_on_separate_workers(
-    cluster: Cluster, solutions: Sequence[Solution], aside: Path
-) -> dict[Solution, Future[None]]:
-    """Try the solutions of one drill in parallel. Each breaks and resets only its own worker."""
-    first = prepared(cluster, DRILLS[solutions[0].drill])
-    workers = first.executor.topology.by_role("worker")
-
-    def try_on(worker: str, solution: Solution) -> None:
-        executor = replace(first.executor, worker=worker, namespace=f"t-{solution}")
-        started = replace(first, executor=executor)
-        before = started.remember()
-        before["hosts"] = {worker: before["hosts"][worker]}
-        with broken(cluster, started, before, aside):
-            started.await_symptom()
-            assert_verdict(started, solution)
-
-    with ThreadPoolExecutor(len(solutions)) as pool:
-        return {each: pool.submit(try_on, workers[at].name, each) for at, each in enumerate(solutions)}
-
-
-@pytest.fixture(scope="module")
-def tried_on_workers() -> dict[Solution, Future[None]]:
-    """The outcomes so far. The first test of each drill tries all of its selected solutions."""
-    return {}
+@pytest.mark.fork_group("drills-in-namespaces")  # their fixture runs all of them
+@pytest.mark.parametrize("proof", chosen(CONTAINED, further=6), ids=str)
+def test_a_drill_in_its_namespace(outcomes: dict[Proof, Future[None]], proof: Proof) -> None:
+    outcomes[proof].result()
 
 
 @pytest.mark.parametrize(
-    "solution",
+    "proof",
     [
-        pytest.param(each, marks=pytest.mark.fork_group(f"{each.drill}-solutions"))
-        for each in SOLUTIONS
-        if each.drill in ON_ONE_WORKER
+        pytest.param(proof, marks=pytest.mark.fork_group(f"drills-from-{group[0].name}"))
+        for group in itertools.batched(ALONE, IN_ONE_GROUP, strict=False)
+        for proof in chosen(list(group), further=1)
     ],
     ids=str,
 )
-def test_a_solution_on_its_own_worker(
-    cluster: Cluster,
-    tried_on_workers: dict[Solution, Future[None]],
-    solution: Solution,
-    request: pytest.FixtureRequest,
-    tmp_path: Path,
-) -> None:
-    if solution not in tried_on_workers:
-        chosen = selected(request, test_a_solution_on_its_own_worker, "solution")
-        together = [each for each in chosen if each.drill == solution.drill]
-        tried_on_workers.update(try_on_separate_workers(cluster, together, tmp_path))
-    tried_on_workers[solution].result()
+def test_a_drill_that_needs_the_whole_cluster(cluster: Cluster, proof: Proof, tmp_path: Path) -> None:
+    proof.run(cluster, tmp_path)
 
 
-@pytest.mark.parametrize(
-    "solution",
-    [
-        pytest.param(each, marks=pytest.mark.fork_group(str(each)))
-        for each in SOLUTIONS
-        if each.drill in ALONE and each.drill not in ON_ONE_WORKER
-    ],
-    ids=str,
-)
-def test_a_solution_that_needs_the_whole_cluster(
-    cluster: Cluster, solution: Solution, tmp_path: Path
-) -> None:
-    try_solution(cluster, solution, tmp_path)
-
-
+@pytest.mark.fork_group("drills-in-namespaces")
 def test_a_session_at_the_command_line(cluster: Cluster, tmp_path: Path) -> None:
     """The example of the manual, beside a namespace `drill` that is the user's."""
 
