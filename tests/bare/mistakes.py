@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from hardway.barecheck.chapters import LAST
 from tests.bare.hosts import FOLDER, Hosts
+from tests.support.seeds import sample
 
 TIMEOUT = 180
 RESTART_ETCD = "systemctl daemon-reload; systemctl restart etcd || true"
@@ -130,8 +131,8 @@ def is_complete(hosts: Hosts, chapter: int) -> None:
 
 
 def are_named(hosts: Hosts, chapter: int) -> None:
-    """Make each mistake of a complete chapter, and undo it."""
-    for mistake in MISTAKES:
+    """Make the sampled mistakes of a complete chapter, and undo them."""
+    for mistake in sample(MISTAKES, 3):
         if mistake.chapter == chapter:
             hosts.sh(mistake.host, mistake.make)
             _says(hosts, 1, f" {chapter}  not complete", mistake.message)

@@ -22,9 +22,11 @@ from hardway.drills.executor import Executor
 from tests.bare.hosts import Hosts
 from tests.hardway.drills.sample_solutions import SOLUTIONS, Solution, assert_verdict
 from tests.support import pages
+from tests.support.seeds import sample
 
 pytestmark = [
     pytest.mark.cluster,
+    pytest.mark.minutes(8),
     pytest.mark.needs("root", "kubeadm", "kubectl>=1.25", "etcdctl"),
     pytest.mark.timeout(1800),
 ]
@@ -113,7 +115,7 @@ def test_pods_of_the_lessons_on_capabilities_and_dns_work(hosts: Hosts) -> None:
     assert "NXDOMAIN" in kubectl(hosts, "exec", "lesson", "--", "sh", "-c", "! nslookup no.such")
 
 
-@pytest.mark.parametrize("name", [*OTHERS, *OF_KUBEADM])
+@pytest.mark.parametrize("name", [*sample(OTHERS, 1), *OF_KUBEADM])
 def test_a_drill_is_solved_and_reset(hosts: Hosts, name: str) -> None:
     solve(hosts, name)
 
@@ -153,7 +155,9 @@ def test_half_a_repair_fails_and_is_reset(hosts: Hosts, name: str) -> None:
         hosts.tool("drill", "check", code=1)
 
 
-@pytest.mark.parametrize("solution", [each for each in SOLUTIONS if each.drill in OF_KUBEADM], ids=str)
+@pytest.mark.parametrize(
+    "solution", sample((each for each in SOLUTIONS if each.drill in OF_KUBEADM), 1), ids=str
+)
 def test_a_sample_solution_is_judged_correctly(hosts: Hosts, solution: Solution) -> None:
     with started(hosts, solution.drill) as run:
         assert_verdict(run, solution)

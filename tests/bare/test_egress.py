@@ -13,7 +13,12 @@ from tests.e2e.registry import PASSWORD, USER
 from tests.support.internet import HUB, WEB
 from tests.support.world import DNS, LINK_LOCAL, MACHINE, World, world
 
-pytestmark = [pytest.mark.cluster, pytest.mark.needs("root", "slirp4netns"), pytest.mark.timeout(600)]
+pytestmark = [
+    pytest.mark.cluster,
+    pytest.mark.minutes(2),
+    pytest.mark.needs("root", "slirp4netns"),
+    pytest.mark.timeout(600),
+]
 
 CONTAINERD = "systemd-run --service-type=notify /srv/downloads/worker/containerd"
 FETCH = "/srv/downloads/worker/ctr content fetch"

@@ -11,6 +11,7 @@ from tests.bare.hosts import Hosts, raised
 
 pytestmark = [
     pytest.mark.cluster,
+    pytest.mark.minutes(3),
     pytest.mark.needs("root", "kubeadm", "kubectl>=1.25", "etcdctl"),
     pytest.mark.timeout(1800),
 ]

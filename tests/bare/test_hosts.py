@@ -21,7 +21,12 @@ from deploy.system import cgroups
 from tests.bare.hosts import Hosts, raised
 from tests.support.polling import poll
 
-pytestmark = [pytest.mark.cluster, pytest.mark.needs("root"), pytest.mark.timeout(600)]
+pytestmark = [
+    pytest.mark.cluster,
+    pytest.mark.minutes(2),
+    pytest.mark.needs("root"),
+    pytest.mark.timeout(600),
+]
 
 UNIT = """\
 cd /etc/systemd/system

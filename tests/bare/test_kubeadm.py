@@ -18,6 +18,7 @@ from tests.support import pages
 
 pytestmark = [
     pytest.mark.cluster,
+    pytest.mark.minutes(7),
     pytest.mark.needs("root", "kubeadm", "kubectl>=1.25", "etcdctl"),
     pytest.mark.timeout(1800),
 ]

@@ -13,7 +13,12 @@ from tests.bare.hosts import raised
 from tests.e2e.cluster import eventually
 from tests.support import pages
 
-pytestmark = [pytest.mark.cluster, pytest.mark.needs("root", "systemd"), pytest.mark.timeout(900)]
+pytestmark = [
+    pytest.mark.cluster,
+    pytest.mark.minutes(2),
+    pytest.mark.needs("root", "systemd"),
+    pytest.mark.timeout(900),
+]
 
 CONFIG = {
     "apiVersion": "kubelet.config.k8s.io/v1beta1",

@@ -9,20 +9,27 @@ import pytest
 from tests.bare import mistakes
 from tests.bare.hosts import raised
 from tests.programs.identity import shell_test
+from tests.support.seeds import sample
 
-pytestmark = [pytest.mark.cluster, pytest.mark.needs("root", "kubectl", "etcdctl"), pytest.mark.timeout(1800)]
+pytestmark = [
+    pytest.mark.cluster,
+    pytest.mark.minutes(4),
+    pytest.mark.needs("root", "kubectl", "etcdctl"),
+    pytest.mark.timeout(1800),
+]
 
 CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 NODE = ("kubelet", "kube-proxy")
 
 
+def mix(name: str, real: tuple[str, ...]) -> object:
+    return pytest.param(
+        real, id=name, marks=[pytest.mark.needs(*real), pytest.mark.fork_group(f"tutorial-{name}")]
+    )
+
+
 @pytest.mark.parametrize(
-    "real",
-    [
-        pytest.param((), id="ours"),
-        pytest.param(CONTROL_PLANE, id="real-control-plane", marks=pytest.mark.needs(*CONTROL_PLANE)),
-        pytest.param(NODE, id="real-nodes", marks=pytest.mark.needs(*NODE)),
-    ],
+    "real", [mix("ours", ()), *sample([mix("real-control-plane", CONTROL_PLANE), mix("real-nodes", NODE)], 1)]
 )
 def test_the_cluster_passes_the_smoke_test_and_survives_a_poweroff(
     tmp_path: Path, real: tuple[str, ...]

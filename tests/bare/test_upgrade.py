@@ -17,6 +17,7 @@ from tests.support import pages
 
 pytestmark = [
     pytest.mark.cluster,
+    pytest.mark.minutes(8),
     pytest.mark.needs("root", "kubeadm", "kubectl>=1.25", "apt-get"),
     pytest.mark.timeout(1800),
 ]

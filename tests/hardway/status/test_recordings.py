@@ -21,7 +21,12 @@ from tests.e2e.cluster import Cluster, run
 from tests.hardway.status.recording import HARDWAY, Recording
 from tests.support.ports import free_port
 
-pytestmark = [pytest.mark.needs("root", "containerd", "kubectl", "etcdctl"), pytest.mark.timeout(1800)]
+pytestmark = [
+    pytest.mark.cluster,
+    pytest.mark.minutes(2),
+    pytest.mark.needs("root", "containerd", "kubectl", "etcdctl"),
+    pytest.mark.timeout(1800),
+]
 
 STATUS = "status -o json"
 # With this port in its kubeconfig, a scheduler runs and is healthy, but cannot renew its lease.
@@ -48,7 +53,7 @@ def cluster(folder: Path) -> Iterator[Cluster]:
         made.hardway("clean")
 
 
-@pytest.mark.cluster
+@pytest.mark.fork_group("recorded-simulated-hosts")
 def test_simulated_hosts(cluster: Cluster) -> None:
     cluster.hardway("up", timeout=600)
     recording = Recording("simulated", ["--topology", str(cluster.topology), "--state", str(cluster.state)])
@@ -86,7 +91,6 @@ def test_simulated_hosts(cluster: Cluster) -> None:
     recording.compare()
 
 
-@pytest.mark.cluster
 def test_the_host_of_lab_00(folder: Path) -> None:
     state = State(solo.CLUSTER, folder / "state")
     program = [*HARDWAY, "--state", str(state.root)]
@@ -118,7 +122,6 @@ def test_the_host_of_lab_00(folder: Path) -> None:
     recording.compare()
 
 
-@pytest.mark.cluster
 def test_the_checks_of_labs_06_and_07(folder: Path) -> None:
     document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
     document |= {"outside": f"127.0.0.1:{free_port()}", "localRegistry": "none"}
@@ -144,7 +147,7 @@ def test_the_checks_of_labs_06_and_07(folder: Path) -> None:
     recording.compare()
 
 
-@pytest.mark.cluster
+@pytest.mark.fork_group("recorded-bare-hosts")
 def test_bare_hosts(folder: Path) -> None:
     hosts = Hosts(State("bare-recorded", folder / "state"), HARDWAY)
     recording = Recording("bare", ["--name", hosts.state.name, "--state", str(hosts.state.root)])
