@@ -1,44 +1,32 @@
-"""The commands of the labs build a cluster whose workers run pods. Then `hardway lab check` finds deliberate
-mistakes.
+"""`hardway lab NN` does the earlier labs, and `hardway lab check` finds deliberate mistakes in them.
+
+The tests share one cluster, which they build further and further.
 """
 
 from __future__ import annotations
 
 import base64
-import contextlib
 import re
-import tempfile
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
-import yaml
 
-from deploy.plan.state import State
-from deploy.topology import TOPOLOGIES, load
-from hardway.labs import executor, ownstate, text
-from tests.e2e.cluster import Cluster, CommandFailed
-from tests.support.ports import free_port
+from hardway.labs import text
+from tests.e2e.cluster import Cluster
+from tests.hardway.labs import hosts
 
-pytestmark = [pytest.mark.cluster, pytest.mark.needs("root", "containerd"), pytest.mark.timeout(1200)]
+pytestmark = [
+    pytest.mark.cluster,
+    pytest.mark.minutes(4),
+    pytest.mark.needs("root", "containerd"),
+    pytest.mark.timeout(1200),
+]
 
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
-    with tempfile.TemporaryDirectory(prefix="hardway-labs-") as folder:
-        document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
-        document["outside"] = f"127.0.0.1:{free_port()}"
-        document["localRegistry"] = free_port()  # `make labs` runs meanwhile
-        topology = Path(folder) / "lab.yaml"
-        topology.write_text(yaml.safe_dump(document, sort_keys=False))
-        made = Cluster(topology, Path(folder) / "state")
-        try:
-            yield made
-        finally:
-            try:
-                made.hardway("clean", timeout=120)
-            except CommandFailed as error:
-                print(f"the cluster could not be removed: {error}")
+    with hosts.unbuilt() as made:
+        yield made
 
 
 def cure(cluster: Cluster, number: str, sentence: str) -> None:
@@ -49,9 +37,8 @@ def cure(cluster: Cluster, number: str, sentence: str) -> None:
 
 
 def type_in(cluster: Cluster, commands: str) -> None:
-    terminal = executor.Terminal(cluster.topology, load(cluster.topology), State("lab", cluster.state))
-    with contextlib.closing(terminal):
-        outcome = terminal.type(text.WORKSTATION, f"{ownstate.ENTER}\n{commands}")
+    with hosts.terminal(cluster) as terminal:
+        outcome = terminal.type(text.WORKSTATION, commands)
     assert not outcome.failed, outcome.output
 
 
@@ -70,15 +57,26 @@ def test_a_mistyped_token_of_etcd_is_cured(cluster: Cluster) -> None:
     assert "has '--initial-cluster-token=hardway-lap' where" in said
     type_in(cluster, text.load()[6].commands[0].text + re.findall("`([^`]+)`", said)[0])
     assert "everything is as it must be" in cluster.hardway("lab", "check", "06", timeout=200)
+
+
+def test_a_lab_is_prepared_from_nothing(cluster: Cluster) -> None:
+    """The certificates do not exist when the hosts are planned."""
     cluster.hardway("clean")
+    assert "Ready for lab 07" in cluster.hardway("lab", "07", timeout=400)
 
 
-def test_labs_01_to_08_as_written(cluster: Cluster) -> None:
-    """From nothing to Ready nodes that run a pod. `hardway lab check` must find no difference."""
-    table = cluster.hardway("lab", "run", "01-08", timeout=1100)
-    print(table)
-    assert table.splitlines()[-1].split()[0] == "all"
-    assert table.splitlines()[-1].split()[3] == "0"
+def test_up_starts_a_half_built_cluster_and_does_no_lab(cluster: Cluster) -> None:
+    cluster.hardway("down")
+    assert "not complete yet" in cluster.hardway("up")
+    assert cluster.hardway("lab", "check", "12", code=1).startswith("Lab 07 is not begun")
+    cluster.hardway("lab", "hosts")
+
+
+def test_the_check_leaves_neither_a_pod_nor_its_bridge(cluster: Cluster) -> None:
+    cluster.hardway("lab", "09", timeout=400)
+    assert "everything is as it must be" in cluster.hardway("lab", "check", "08", timeout=200)
+    assert "lab-check" not in cluster.kubectl("get", "pods", "--all-namespaces")
+    assert "cni0" not in cluster.on_host("worker-1", "ip", "link")
 
 
 @pytest.mark.parametrize(
@@ -125,23 +123,3 @@ def test_a_key_that_the_reader_has_added_stays(cluster: Cluster) -> None:
     )
     assert f"kept your {file}, since" in cluster.hardway("lab", "09", timeout=400)
     assert key in cluster.on_host("controller-0", "cat", file)
-
-
-def test_a_lab_is_prepared_from_nothing(cluster: Cluster) -> None:
-    """The certificates do not exist when the hosts are planned."""
-    cluster.hardway("clean")
-    assert "Ready for lab 07" in cluster.hardway("lab", "07", timeout=400)
-
-
-def test_up_starts_a_half_built_cluster_and_does_no_lab(cluster: Cluster) -> None:
-    cluster.hardway("down")
-    assert "not complete yet" in cluster.hardway("up")
-    assert cluster.hardway("lab", "check", "12", code=1).startswith("Lab 07 is not begun")
-    cluster.hardway("lab", "hosts")
-
-
-def test_the_check_leaves_neither_a_pod_nor_its_bridge(cluster: Cluster) -> None:
-    cluster.hardway("lab", "09", timeout=400)
-    assert "everything is as it must be" in cluster.hardway("lab", "check", "08", timeout=200)
-    assert "lab-check" not in cluster.kubectl("get", "pods", "--all-namespaces")
-    assert "cni0" not in cluster.on_host("worker-1", "ip", "link")

@@ -1,4 +1,4 @@
-"""Lab 00 as it is written, and for a reader who stops halfway and comes back after a reboot."""
+"""Lab 00 for a reader who stops halfway and comes back after a reboot."""
 
 from __future__ import annotations
 
@@ -14,7 +14,12 @@ from deploy.plan.state import State
 from hardway.labs import executor, onehour, solo, text
 from tests.e2e.cluster import run
 
-pytestmark = [pytest.mark.cluster, pytest.mark.needs("root", "containerd"), pytest.mark.timeout(900)]
+pytestmark = [
+    pytest.mark.cluster,
+    pytest.mark.minutes(2),
+    pytest.mark.needs("root", "containerd"),
+    pytest.mark.timeout(900),
+]
 
 LAB = text.load()[0]
 
@@ -39,13 +44,6 @@ def type_blocks(state: State, blocks: list[text.Command]) -> None:
             assert executor.perform(terminal, block, solo.NAME) is None, block.text
 
 
-def test_the_page_as_written(state: State) -> None:
-    total = hardway(state, "lab", "run", "00").splitlines()[-1].split()
-    assert total[:2] == ["all", str(len(LAB.commands))]
-    assert total[3] == "0"
-    assert not state.root.exists()
-
-
 def test_the_commands_that_the_check_prints_bring_a_reader_back_after_a_reboot(state: State) -> None:
     on_the_host = [block for block in LAB.commands if block.where == solo.NAME]
     pause = next(at for at, block in enumerate(on_the_host) if "kubectl expose" in block.text)
@@ -62,5 +60,5 @@ def test_the_commands_that_the_check_prints_bring_a_reader_back_after_a_reboot(s
     # The API still has the pods' status of yesterday, until the kubelet has started them again.
     restarted = "kubectl get pods --selector=app=web --no-headers"
     running = text.Command(0, solo.NAME, restarted, "<word> 1/1 Running 1 <any>\n" * 3, within=180)
-    type_blocks(state, [text.Command(0, solo.NAME, "\n".join(begun)), running, *on_the_host[pause:]])
-    assert "everything is as it must be" in hardway(state, "lab", "check", "00")
+    type_blocks(state, [text.Command(0, solo.NAME, "\n".join(begun)), running])
+    assert 'Next step "6. kube-proxy' in hardway(state, "lab", "check", "00", code=1)

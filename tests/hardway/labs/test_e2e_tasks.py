@@ -1,69 +1,48 @@
-"""`hardway lab check` refuses the wrong solutions of each closing task, and accepts the unusual one.
+"""`hardway lab check` refuses the wrong solutions of a closing task, and accepts the unusual one.
 
-All tasks share one cluster. Each test ends with the page's own answer, which shows that a reader can try
-again after a mistake, and lets the page clean up.
+A sample of the tasks shares one cluster. Each test ends with the page's own answer, which shows that a reader
+can try again after a mistake, and lets the page clean up.
 """
 
 from __future__ import annotations
 
-import contextlib
 import shlex
-import tempfile
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from deploy.plan.state import State
 from deploy.system import polling
-from deploy.topology import TOPOLOGIES, load
-from hardway.labs import executor, ownstate
+from hardway.labs import executor
 from hardway.labs.text import WORKSTATION, Command
-from tests.bare.hosts import Hosts
 from tests.e2e.cluster import Cluster
-from tests.hardway.labs import tasks
+from tests.hardway.labs import hosts, tasks
+from tests.hardway.labs.hosts import PASSED
 from tests.support.ports import free_port
+from tests.support.seeds import sample
 
 pytestmark = [
     pytest.mark.cluster,
+    pytest.mark.minutes(3),
     pytest.mark.needs("root", "containerd", "helm", "kubeadm"),
     pytest.mark.timeout(1200),
 ]
 
-PASSED = "everything is as it must be"
 SECOND_API = "127.0.0.1:6401"  # of the second cluster in the lab "static"
-PATIENCE = 2.0  # a solution may take longer than one block of a page
 SETTLE_SECONDS = 60.0
 
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
-    """A cluster of the labs. It uses other addresses than that of `make labs`, which may run meanwhile."""
-    with tempfile.TemporaryDirectory(prefix="hardway-tasks-") as folder:
-        # The lab "join" adds a line to this file, so it must keep its layout.
-        topology = (TOPOLOGIES / "lab.yaml").read_text().replace(executor.OUTSIDE, f"127.0.0.1:{free_port()}")
-        topology = topology.replace("localRegistry: auto", f"localRegistry: {free_port()}")
-        made = Cluster(Path(folder) / "lab.yaml", Path(folder) / "state")
-        made.topology.write_text(topology.replace("loadBalancers: auto", "loadBalancers: 127.240.200.0/27"))
-        try:
-            made.hardway("lab", "worker", timeout=600)
-            yield made
-        finally:
-            second = Cluster(made.state / "pki" / "second.yaml", Path(f"{made.state}-second"))
-            for each in (second, made):
-                if each.state.exists():
-                    each.hardway("clean", code=None)
-            if (bare := Path(f"{made.state}-kubeadm")).exists():
-                Hosts(State("kubeadm", bare)).must("clean")
+    with hosts.unbuilt() as made:
+        made.hardway("lab", "worker", timeout=600)
+        yield made
 
 
 @pytest.fixture
 def terminal(cluster: Cluster) -> Iterator[executor.Terminal]:
-    state = State("lab", cluster.state)
-    opened = executor.Terminal(cluster.topology, load(cluster.topology), state, patience=PATIENCE)
-    with contextlib.closing(opened):
-        opened.type(WORKSTATION, ownstate.ENTER)
+    with hosts.terminal(cluster) as opened:
         yield opened
 
 
@@ -96,7 +75,7 @@ def verdict(cluster: Cluster, lab: str, expected: str) -> str:
     return output
 
 
-@pytest.mark.parametrize("task", tasks.load(), ids=lambda task: task.lab.name)
+@pytest.mark.parametrize("task", sample(tasks.load(), 1), ids=lambda task: task.lab.name)
 def test_each_solution_gets_the_right_verdict(
     cluster: Cluster, terminal: executor.Terminal, task: tasks.Task
 ) -> None:

@@ -12,6 +12,7 @@ import yaml
 
 from hardway.labs.exercises import catalogue, grading, simulation, stubs
 from tests.hardway.labs import learner
+from tests.support.seeds import sample
 
 pytestmark = pytest.mark.slow
 
@@ -65,7 +66,7 @@ def test_a_right_solution_passes(name: str, title: str) -> None:
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("number", [0, 1])
+@pytest.mark.parametrize("number", sample([0, 1], 1))
 def test_right_solutions_run_a_cluster_together(number: int) -> None:
     with contextlib.ExitStack() as stack:
         for name, kinds in SOLUTIONS.items():

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from deploy.bringup.plan import Plan
+from deploy.plan.steps import HOSTS
 from hardway.labs import executor, ownstate, solo
 from hardway.labs.check.marks import Step
 from hardway.labs.text import WORKSTATION, Command, Lab
@@ -89,13 +90,16 @@ class Reader:
 
     def begin_anew(self, until: Stretch) -> None:
         self.clean()
+        if (first := self.course[0][0].lab).number > HOSTS.lab:
+            prepared = self.terminal.type(WORKSTATION, f"hardway lab {first.name}")
+            assert not prepared.failed, prepared.output
         for stretch in self.course[: self.course.index(until)]:
             self.follow(stretch)
 
     def learn(self) -> None:
         """Go through the course without a slip."""
         self.begin_anew(self.course[0])
-        before: Snapshot = {}
+        before = snapshot.take(self.plan)
         for stretch in self.course:
             self.follow(stretch)
             after = snapshot.take(self.plan)
