@@ -31,7 +31,7 @@ from pathlib import Path
 ROOT = Path(__file__).absolute().parent
 # The lock has wheels only for this version, and pip would report the lack of others as tampering.
 VERSION = (ROOT / ".python-version").read_text(encoding="utf-8").strip()
-REMEDY = "see docs/install.md#get-a-supported-python for how to install one"
+REMEDY = "to install it yourself, see docs/install.md#get-a-supported-python"
 # A build of Python leaves out each module whose library is missing.
 PROBE = """
 import sys, sysconfig
@@ -83,7 +83,7 @@ def require_version() -> None:
     """Exit unless the lock covers this Python."""
     if "{}.{}".format(*sys.version_info) != VERSION:
         sys.exit(
-            f"Hardway needs Python {VERSION}, and {sys.executable} is {sys.version.split()[0]}: {REMEDY}"
+            f"Hardway needs Python {VERSION}, and {sys.executable} is {sys.version.split()[0]}; {REMEDY}"
         )
 
 
@@ -154,7 +154,7 @@ def _fetch_python(prefix: Path) -> Path:
         except (pinned.FetchError, debs.DebError, OSError) as error:
             cause = str(error)
         if cause:
-            sys.exit(f"cannot fetch Python {VERSION}: {cause}\nOr {REMEDY}")
+            sys.exit(f"cannot fetch Python {VERSION}: {cause}; {REMEDY}")
     return python
 
 

@@ -7,13 +7,20 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
+from deploy import ROOT
+
 _NAME = f"python3.{sys.version_info.minor}"
 SYSTEM_PYTHONS = (Path("/usr/bin", _NAME), Path("/usr/local/bin", _NAME))
 MIN_SPEEDUP = 1.25  # smaller differences may be noise
 
 # Prints the CPU seconds that a small benchmark takes. Fails if the interpreter cannot host our environment.
 _PROGRAM = """
-import ensurepip, time, venv
+import ensurepip, sys, time, venv
+
+sys.path.append(sys.argv[1])
+from componentbase import peerverify
+
+assert not peerverify.obstacle()
 
 class Item:
     def __init__(self, value):
@@ -38,7 +45,7 @@ print(min(times))
 
 def seconds(python: Path) -> float | None:
     """Return the CPU time of a small benchmark, or None if the interpreter is missing or unsuitable."""
-    command = [str(python), "-I", "-c", _PROGRAM]
+    command = [str(python), "-I", "-B", "-c", _PROGRAM, str(ROOT)]
     try:
         done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True)
         return float(done.stdout)

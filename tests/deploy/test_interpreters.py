@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib.util
 import sys
+import venv
 from pathlib import Path
 
 import pytest
@@ -46,6 +47,12 @@ def test_an_interpreter_is_not_compared_with_itself(tmp_path: Path) -> None:
 def test_an_interpreter_is_measured_if_it_can_make_environments() -> None:
     measured = interpreters.seconds(Path(sys.executable))
     assert bool(measured) == (importlib.util.find_spec("ensurepip") is not None)
+
+
+def test_an_interpreter_that_hides_openssl_is_not_recommended(tmp_path: Path) -> None:
+    venv.create(tmp_path, symlinks=True)
+    (next(tmp_path.glob("lib/*/site-packages")) / "hide.pth").write_text("import _ssl; del _ssl.__file__")
+    assert interpreters.seconds(tmp_path / "bin/python") is None
 
 
 def test_doctor_names_a_faster_interpreter(monkeypatch: pytest.MonkeyPatch) -> None:
