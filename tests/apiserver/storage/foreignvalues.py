@@ -1,6 +1,6 @@
 """Values that an older Kubernetes or another program has put into etcd, and what a server makes of them.
 
-`test_foreign_values.py` runs them on our server, and its namesake in `tests/real` on the real one.
+`test_foreign_values.py` runs them on our server, and `tests/real/test_kube_apiserver.py` on the real one.
 """
 
 from __future__ import annotations
