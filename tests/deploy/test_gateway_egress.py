@@ -21,7 +21,7 @@ from tests.support import elsewhere
 from tests.support.world import LINK_LOCAL, MACHINE, World, world
 
 pytestmark = [
-    pytest.mark.serial,
+    pytest.mark.cluster,
     pytest.mark.timeout(300),
     pytest.mark.needs("root", "slirp4netns", "tun"),
 ]

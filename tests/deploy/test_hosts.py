@@ -32,10 +32,7 @@ from deploy.system import cgroups, namespaces
 from deploy.topology import TOPOLOGIES, Topology, load
 from tests.deploy.waiting import DEADLINE, eventually
 
-pytestmark = [
-    pytest.mark.serial,  # compares the machine before and after
-    pytest.mark.needs("root", "ip"),
-]
+pytestmark = [pytest.mark.cluster, pytest.mark.needs("root", "ip")]
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 
 # A tiny server: says its host's name and how often this host has started it, from a file in /var/lib.
@@ -115,6 +112,7 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
         down.stop(made.state, made.topology)
 
 
+@pytest.mark.serial  # compares the machine before and after
 def test_two_hosts_talk_and_leave_nothing(cluster: Cluster) -> None:
     before = machine()
     cluster.up(*cluster.names)
@@ -271,6 +269,7 @@ def test_a_reboot_is_survived(cluster: Cluster) -> None:
     assert eventually(lambda: cluster.ask("controller-0", "10.240.0.20")) == "worker-0 2"
 
 
+@pytest.mark.serial  # compares the machine before and after
 def test_down_finds_processes_whose_sockets_were_lost(cluster: Cluster) -> None:
     before = machine()
     cluster.up("worker-0")

@@ -15,7 +15,7 @@ from deploy.topology import TOPOLOGIES
 from tests.support import elsewhere
 
 pytestmark = [
-    pytest.mark.serial,
+    pytest.mark.cluster,
     pytest.mark.needs("root", "ip"),
 ]
 # Root's own folder, as containerd's package makes it, with a network of the machine.

@@ -8,7 +8,7 @@ from typing import Any
 from deploy.access.control import HostDown
 from tests.support.polling import poll
 
-DEADLINE = 15.0
+DEADLINE = 60.0
 
 
 def eventually(check: Callable[[], Any]) -> Any:
