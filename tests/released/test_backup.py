@@ -12,13 +12,10 @@ from deploy.backup import restore
 from deploy.bringup import clusters
 from deploy.plan.state import State
 from etcdlite.tools.dump import dump_database
-from tests.e2e.cluster import eventually, run
+from tests.released import stored
 from tests.released.version import Version
-from tests.support import commandlines
-from tests.support.launcher import Daemon
-from tests.support.ports import free_port
 
-pytestmark = pytest.mark.needs("root", "etcdctl")
+pytestmark = [pytest.mark.slow, pytest.mark.needs("root", "etcdctl")]
 POD = {"metadata": {"name": "a", "namespace": "default"}, "spec": {"containers": [{"image": "a.test/b:1"}]}}
 BACKUP = """
 import sys
@@ -34,15 +31,9 @@ backup.save(lab, State("lab", folder / "old"), folder / "backup", lambda *_: ["c
 
 @pytest.mark.parametrize("release", ["aa5f57c"], indirect=True)
 def test_it_is_converted_and_its_file_is_not_changed(release: Version, tmp_path: Path) -> None:
-    url = f"http://127.0.0.1:{free_port()}"
-    flags = commandlines.etcd("a", tmp_path / "etcd", url, {"a": f"http://127.0.0.1:{free_port()}"})
-    command = release.python("-m", "etcdlite", *commandlines.arguments(flags))
-    etcdctl = ["etcdctl", f"--endpoints={url}"]
-    with Daemon(command, tmp_path / "etcd.log", release.tree).running():
-        eventually(
-            "etcd responds", lambda: run([*etcdctl, "put", "/registry/pods/default/a", json.dumps(POD)])
-        )
-        run([*etcdctl, "snapshot", "save", str(tmp_path / "db")])
+    with stored.etcd(release, tmp_path / "etcd") as url:
+        stored.etcdctl(url, "put", "/registry/pods/default/a", json.dumps(POD))
+        stored.etcdctl(url, "snapshot", "save", str(tmp_path / "db"))
     release.output("-c", BACKUP, str(tmp_path))
     file, new = tmp_path / "backup", State("lab", tmp_path / "new")
     before = file.read_bytes()

@@ -15,7 +15,7 @@ from tests.e2e.cluster import without_selection
 from tests.released.version import Version
 from tests.support.needs import RELEASES
 
-pytestmark = [pytest.mark.needs("root", "kubectl", "etcdctl"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.needs("root", "kubectl", "etcdctl"), pytest.mark.minutes(2)]
 
 WITH_BARE_HOSTS = RELEASES[RELEASES.index("7acfdb7b") :]
 FILES = " ".join(

@@ -16,12 +16,13 @@ import yaml
 
 from deploy.system import debs, packages
 from tests.e2e.cluster import Cluster, eventually, run
+from tests.released import environments
 from tests.released.version import TODAY, Version
 from tests.support import pages
-from tests.support.needs import PROMISED
+from tests.support.needs import PROMISED, RELEASES
 from tests.support.ports import free_port
 
-pytestmark = pytest.mark.needs("root", "busybox", "containerd", "kubectl", "ipv6")
+pytestmark = [pytest.mark.minutes(5), pytest.mark.needs("root", "busybox", "containerd", "kubectl", "ipv6")]
 BETA = "admissionregistration.k8s.io/v1beta1"  # the first releases served it without `--runtime-config`
 KEPT = """
 apiVersion: v1
@@ -126,6 +127,7 @@ def gain_ipv6(cluster: Cluster) -> None:
     cluster.topology.write_text(released_topology)
 
 
+@pytest.mark.parametrize("release", RELEASES, indirect=True)
 def test_its_state_and_its_backup_open(release: Version, cluster: Cluster) -> None:
     then, backup = release.hardway(*where(cluster)), cluster.state.parent / "backup.tar"
     manual = release.etcd_page() + release.page("docs/backup.md")
@@ -155,9 +157,10 @@ def test_its_state_and_its_backup_open(release: Version, cluster: Cluster) -> No
     assert runs_containerd(cluster, "containerd")
     assert served - routes(cluster) <= {BETA, f"/apis/{BETA}"}
     assert cluster.get("ingressclass", "hardway")["spec"] == {"controller": "hardway.dev/ingress"}
-    if release.commit == PROMISED:
-        run_its_blocks(release, cluster)
-        run_its_fault_from_python(release, cluster)
+    if release.commit == RELEASES[-1]:  # the one cluster that every run starts
+        promised = environments.built(PROMISED)
+        run_its_blocks(promised, cluster)
+        run_its_fault_from_python(promised, cluster)
     gain_ipv6(cluster)
 
     if has_backups:

@@ -16,7 +16,7 @@ from hardway.drills import catalogue, schema
 from hardway.drills.records import Current, Records
 from tests.released.version import Version
 
-pytestmark = pytest.mark.parametrize("release", ["a82b17a9"], indirect=True)
+pytestmark = [pytest.mark.slow, pytest.mark.parametrize("release", ["a82b17a9"], indirect=True)]
 BEGINNING = "import sys; from pathlib import Path; root = Path(sys.argv[1])\n"
 BACKUP = """
 from deploy.backup import archive

@@ -16,7 +16,7 @@ from deploy.access.api import MERGE, Api
 from tests.e2e.cluster import Cluster, eventually, run, small_topology
 from tests.released.version import Version
 
-pytestmark = [pytest.mark.needs("root", "busybox", "containerd", "kubectl"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.needs("root", "busybox", "containerd", "kubectl"), pytest.mark.minutes(2)]
 
 INVALID: dict[str, Object] = yaml.safe_load(Path(__file__).with_name("invalid.yaml").read_text())
 

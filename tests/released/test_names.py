@@ -16,12 +16,17 @@ from tests.released.version import NAMES_SCRIPT, TODAY, Version
 from tests.support import adding, pages
 from tests.support.needs import PROMISED
 
-pytestmark = pytest.mark.parametrize("release", [PROMISED], indirect=True)
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.minutes(3),
+    pytest.mark.parametrize("release", [PROMISED], indirect=True),
+]
 
 DAEMONS = (
     *("apiserver", "cloudcontroller", "clusterdns", "controllers", "etcdlite", "kubelet", "kubeproxy"),
     *("metricsserver", "scheduler"),
 )
+REMOVED_TARGETS = ("e2e", "unit", "verify-newest")
 COMMANDS = """
 import argparse
 from hardway.cli import app as cli
@@ -106,8 +111,8 @@ def test_the_documented_members_of_the_test_api_stay(release: Version) -> None:
 def test_documented_make_targets_stay(release: Version) -> None:
     targets = re.findall(r"(?m)^([a-z0-9-]+):.*## ", release.page("Makefile"))
     assert "up" in targets
-    targets.remove("verify-newest")
-    assert has_step("make verify-newest")
+    targets = [target for target in targets if target not in REMOVED_TARGETS]
+    assert all(has_step(f"make {target}") for target in REMOVED_TARGETS)
     subprocess.run(
         ["make", "--touch", "--dry-run", *targets], cwd=TODAY.tree, check=True, capture_output=True
     )
@@ -157,8 +162,6 @@ def test_its_units_keep_their_names(release: Version) -> None:
     assert then and then <= now
 
 
-@pytest.mark.serial  # `explore` counts only idle time, so it takes far longer beside a release's cluster
-@pytest.mark.timeout(900)
 def test_the_operator_test_of_its_manual_passes(release: Version, tmp_path: Path) -> None:
     files = re.findall(r"<!-- file: (\S+) -->\n```\w+\n(.*?)```", release.page("docs/testing.md"), re.S)
     for name, text in files:

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
-from contextlib import closing, contextmanager
 from pathlib import Path
 
 import pytest
@@ -12,16 +10,13 @@ import pytest
 from apimachinery.objects import Object
 from apiserver.storage.interface import PREFIX
 from apiserver.storage.migration import MAX_INT32
-from deploy.access.api import MERGE, Api
+from deploy.access.api import MERGE
 from etcdlite.client import EtcdClient
-from pki.layout import generate
-from tests.apiserver import devserver
 from tests.etcdlite.server import members
+from tests.released import stored
 from tests.released.version import TODAY, Version
-from tests.support import commandlines
-from tests.support.launcher import Daemon
-from tests.support.ports import free_port
 
+pytestmark = pytest.mark.slow
 IMMUTABLE = "/api/v1/namespaces/default/secrets/old"
 CLASS = "/apis/networking.k8s.io/v1/ingressclasses/old"
 DEPLOYMENT = "/apis/apps/v1/namespaces/default/deployments/old"
@@ -31,25 +26,9 @@ OBJECTS: dict[str, Object] = {
     CLASS: {"spec": {"controller": "example.com/old"}},
     DEPLOYMENT: {"spec": {"selector": {"matchLabels": {"a": "b"}}, "template": TEMPLATE}},
 }
-# The first release has none of these.
-LATER_FLAGS = ("allow-privileged", "kubelet-preferred-address-types")
 
 
-@contextmanager
-def serving(version: Version, etcd: str, folder: Path, port: int) -> Iterator[Api]:
-    inventory = generate(folder, devserver.names(port, "worker-0"))
-    flags = commandlines.apiserver(inventory.directory, port, [etcd])
-    for name in (*LATER_FLAGS, "etcd-cafile", "etcd-certfile", "etcd-keyfile"):
-        del flags[name]
-    command = version.python("-m", "apiserver", *commandlines.arguments(flags))
-    server = Daemon(command, folder / "apiserver.log", version.tree)
-    with server.running():
-        devserver.wait_ready(server, port, inventory, 120)
-        with closing(Api.from_kubeconfig(inventory.admin_kubeconfig)) as api:
-            yield api
-
-
-async def stored(etcd: str, key: str) -> bytes:
+async def value_in(etcd: str, key: str) -> bytes:
     async with EtcdClient([etcd], timeout=60) as client:
         return bytes((await client.range(f"{PREFIX}{key}".encode())).kvs[0].value)
 
@@ -57,9 +36,8 @@ async def stored(etcd: str, key: str) -> bytes:
 @pytest.mark.parametrize("program", ["etcdlite", pytest.param("etcd", marks=pytest.mark.needs("etcd"))])
 @pytest.mark.parametrize("release", ["c2e36aa"], indirect=True)
 def test_they_are_written_back_once(release: Version, program: str, tmp_path: Path) -> None:
-    port = free_port()
     with members.serving(program, tmp_path / "store") as etcd:
-        with serving(release, etcd, tmp_path, port) as api:
+        with stored.apiserver(release, etcd, tmp_path) as api:
             for path, fields in OBJECTS.items():
                 api.request("POST", path.removesuffix("/old"), {"metadata": {"name": "old"}, **fields})
             api.request("PATCH", f"{DEPLOYMENT}/scale", {"spec": {"replicas": 3 << 30}}, MERGE)
@@ -68,7 +46,7 @@ def test_they_are_written_back_once(release: Version, program: str, tmp_path: Pa
             before[IMMUTABLE]["data"] == {"k": "YWJj\n"} and before[DEPLOYMENT]["spec"]["replicas"] == 3 << 30
         )
 
-        with serving(TODAY, etcd, tmp_path, port) as api:
+        with stored.apiserver(TODAY, etcd, tmp_path) as api:
             after = {path: api.get(path) for path in OBJECTS}
         assert (
             after[IMMUTABLE]["data"] == {"k": "YWJj"} and after[DEPLOYMENT]["spec"]["replicas"] == MAX_INT32
@@ -76,9 +54,9 @@ def test_they_are_written_back_once(release: Version, program: str, tmp_path: Pa
         for path in OBJECTS:
             assert after[path]["metadata"]["uid"] == before[path]["metadata"]["uid"]
             assert after[path]["metadata"]["resourceVersion"] != before[path]["metadata"]["resourceVersion"]
-        assert asyncio.run(stored(etcd, "secrets/default/old")).startswith(b"k8s:enc:")
-        assert b"example.com/old" in asyncio.run(stored(etcd, "ingressclasses/old"))
+        assert asyncio.run(value_in(etcd, "secrets/default/old")).startswith(b"k8s:enc:")
+        assert b"example.com/old" in asyncio.run(value_in(etcd, "ingressclasses/old"))
 
-        with serving(TODAY, etcd, tmp_path, port) as api:
+        with stored.apiserver(TODAY, etcd, tmp_path) as api:
             assert {path: api.get(path) for path in OBJECTS} == after
             api.request("PATCH", IMMUTABLE, {"metadata": {"labels": {"a": "b"}}}, MERGE)

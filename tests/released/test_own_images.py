@@ -10,7 +10,7 @@ from tests.e2e import ownimages
 from tests.e2e.cluster import Cluster, run, small_topology
 from tests.released.version import Version
 
-pytestmark = pytest.mark.needs("root", "busybox", "containerd", "kubectl")
+pytestmark = [pytest.mark.minutes(2), pytest.mark.needs("root", "busybox", "containerd", "kubectl")]
 
 
 @pytest.mark.parametrize("release", ["85d997a7"], indirect=True)

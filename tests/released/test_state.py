@@ -19,6 +19,7 @@ from tests.deploy.backup.objects import volume
 from tests.e2e.cluster import Cluster, run, small_topology
 from tests.released.version import TODAY, Version
 
+pytestmark = pytest.mark.slow
 BEGINNING = "import json, sys; from pathlib import Path; root = Path(sys.argv[1])\n"
 UNMARKED = """
 from deploy import clusters, topology
@@ -78,6 +79,7 @@ def home() -> Iterator[Path]:
         yield Path(name)
 
 
+@pytest.mark.cluster
 @pytest.mark.needs("root", "busybox", "containerd", "kubectl")
 @pytest.mark.parametrize("release", ["0e119518"], indirect=True)
 def test_a_host_keeps_its_docker_login(release: Version, short_path: Path, home: Path) -> None:

@@ -37,6 +37,7 @@ RELEASES = (
     "7f042231",
     "85d997a7",
     "0e119518",
+    "a73b6e63",
 )
 """The commit of each release, oldest first. The data that any of them has stored must still open."""
 PROMISED = "0e119518"
