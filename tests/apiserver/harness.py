@@ -1,8 +1,8 @@
 """One whole apiserver in the test's event loop, reached through httpx without a socket.
 
-It uses the storage in memory. With HARDWAY_ETCD_SERVERS it uses those members and deletes their content
-(`python -m tests.apiserver.on_etcd` starts one and runs all tests with it). With HARDWAY_HTTP=1.1 or 2 the
-requests go over a socket, in that version of HTTP.
+It uses the storage in memory. With HARDWAY_ETCD_SERVERS it uses those members and deletes their content.
+With HARDWAY_HTTP=1.1 or 2 the requests go over a socket, in that version of HTTP. `test_other_harnesses.py`
+repeats tests with these variables.
 """
 
 from __future__ import annotations
