@@ -18,8 +18,8 @@ from kubeclient.resources import NODES, SERVICES
 from kubeclient.rest import RestClient
 from kubeclient.transport import Target
 from tests.cloudcontroller.fakecloud import FakeCloud
-from tests.controllers.memoryapi import MemoryApi
 from tests.controllers.world import Events
+from tests.support.fakeapi.api import FakeApi
 
 UNINITIALIZED = {
     "key": "node.cloudprovider.kubernetes.io/uninitialized",
@@ -62,7 +62,7 @@ class World:
     """One API, one cloud, one clock, and one manager at a time."""
 
     def __init__(self) -> None:
-        self.api, self.clock, self.events = MemoryApi(), virtualtime.running_clock(), Events()
+        self.api, self.clock, self.events = FakeApi(), virtualtime.running_clock(), Events()
         self.cloud = FakeCloud(pool=tuple(IPv4Network("10.240.1.0/29").hosts()))
 
     def node(self, name: str) -> Object:

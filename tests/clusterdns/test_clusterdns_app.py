@@ -12,8 +12,8 @@ from dnslib import RCODE
 
 from clusterdns import app
 from tests.clusterdns.running import SERVICES, kubeconfig, lookup, service, until
-from tests.kubeclient.fakeapi import running
 from tests.kubeclient.loops import on_loop
+from tests.support.fakeapi.api import running
 from tests.support.ports import free_port
 
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
@@ -22,8 +22,8 @@ SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 def test_responses_follow_the_cluster(tmp_path: Path) -> None:
     async def test() -> None:
         async with running() as (api, _):
-            api.put("/api/v1/namespaces", {"metadata": {"name": "default"}})
-            api.put(SERVICES, service("web", "10.32.0.20"))
+            api.store("/api/v1/namespaces", {"metadata": {"name": "default"}})
+            api.store(SERVICES, service("web", "10.32.0.20"))
             dns, health, ready, metrics = (free_port() for _ in range(4))
             values = app.declare_flags().parse(
                 [
@@ -40,13 +40,13 @@ def test_responses_follow_the_cluster(tmp_path: Path) -> None:
             async with asyncio.TaskGroup() as group:
                 daemon = group.create_task(app.run(values))
                 await until(dns, "web.default.svc.lab.test", ["10.32.0.20"])
-                api.put(SERVICES, service("web", "10.32.0.21"))
+                api.store(SERVICES, service("web", "10.32.0.21"))
                 await until(dns, "web.default.svc.lab.test", ["10.32.0.21"])
                 await until(dns, "21.0.32.10.in-addr.arpa", ["web.default.svc.lab.test."], "PTR")
-                api.put(SERVICES, service("db", "None"))
+                api.store(SERVICES, service("db", "None"))
                 labels = {"kubernetes.io/service-name": "db"}
                 endpoints = [{"addresses": ["10.200.0.7"], "hostname": "db-0", "conditions": {"ready": True}}]
-                api.put(SLICES, {"metadata": {"name": "db-1", "namespace": "default", "labels": labels},
+                api.store(SLICES, {"metadata": {"name": "db-1", "namespace": "default", "labels": labels},
                                  "ports": [], "endpoints": endpoints})  # fmt: skip
                 await until(dns, "db-0.db.default.svc.lab.test", ["10.200.0.7"])
                 api.remove(f"{SERVICES}/web")

@@ -16,8 +16,8 @@ import pytest
 from clusterdns import coredns, status
 from componentbase.clock import RealClock
 from tests.clusterdns.running import SERVICES, kubeconfig, lookup, service, until
-from tests.kubeclient.fakeapi import FakeApi, running
 from tests.kubeclient.loops import eventually, on_loop
+from tests.support.fakeapi.api import FakeApi, running
 from tests.support.ports import free_port
 
 
@@ -54,8 +54,8 @@ async def serving(source: coredns.Source, text: str) -> AsyncIterator[None]:
 def test_no_query_fails_during_reloads(source: coredns.Source, tmp_path: Path) -> None:
     async def test() -> None:
         async with running() as (api, _):
-            api.put("/api/v1/namespaces", {"metadata": {"name": "default"}})
-            api.put(SERVICES, service("web", "10.32.0.20"))
+            api.store("/api/v1/namespaces", {"metadata": {"name": "default"}})
+            api.store(SERVICES, service("web", "10.32.0.20"))
             access = kubeconfig(tmp_path, f"http://127.0.0.1:{api.port}")
             plugin = "kubernetes lab.test {{\npods {}\nkubeconfig {}\n}}"
             async with serving(source, corefile("192.0.2.1", plugin.format("insecure", access))):
@@ -152,10 +152,10 @@ class AddOnPod:
 
     def __init__(self, source: coredns.Source, api: FakeApi) -> None:
         self._api = api
-        api.put("/api/v1/namespaces", {"metadata": {"name": "default"}})
-        api.put(SERVICES, service("web", "10.32.0.20"))
+        api.store("/api/v1/namespaces", {"metadata": {"name": "default"}})
+        api.store(SERVICES, service("web", "10.32.0.20"))
         metadata = {"name": "coredns", "namespace": "default", "uid": "the-uid"}
-        api.put("/api/v1/namespaces/default/configmaps", {"kind": "ConfigMap", "metadata": metadata})
+        api.store("/api/v1/namespaces/default/configmaps", {"kind": "ConfigMap", "metadata": metadata})
         self.health, self.ready = free_port(), free_port()
         flags = {
             "domain": "lab.test",
@@ -233,14 +233,14 @@ def test_the_second_address_of_a_pod_and_of_a_service_has_a_name(
 ) -> None:
     async def test() -> None:
         async with running() as (api, _):
-            api.put("/api/v1/namespaces", {"metadata": {"name": "default"}})
-            api.put(SERVICES, service("web", "") | {"spec": {"clusterIPs": ["10.32.0.20", "::2"]}})
+            api.store("/api/v1/namespaces", {"metadata": {"name": "default"}})
+            api.store(SERVICES, service("web", "") | {"spec": {"clusterIPs": ["10.32.0.20", "::2"]}})
             of_pod = {
                 "phase": "Running",
                 "podIP": "10.0.0.5",
                 "podIPs": [{"ip": "10.0.0.5"}, {"ip": "fd00::5"}],
             }
-            api.put(
+            api.store(
                 "/api/v1/namespaces/default/pods",
                 {"metadata": {"name": "a", "namespace": "default"}, "status": of_pod},
             )

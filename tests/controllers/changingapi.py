@@ -15,7 +15,7 @@ from kubeclient.manager.loops import run_controllers
 from kubeclient.resources import CUSTOMRESOURCEDEFINITIONS, GVR
 from kubeclient.rest import RestClient
 from kubeclient.transport import Target
-from tests.controllers.memoryapi import MemoryApi
+from tests.support.fakeapi.api import FakeApi
 from tests.support.fakeapi.store import Watch
 
 Snapshot = tuple[int, dict[str, Object]]
@@ -25,10 +25,9 @@ def shops(version: str, number: int = 0) -> GVR:
     return GVR(f"g{number}.example.com", version, "shops", True, "Shop")
 
 
-class ChangingApi(MemoryApi):
+class ChangingApi(FakeApi):
     def __init__(self) -> None:
         super().__init__()
-        self.requests = 0
         self.failing_groups: set[str] = set()  # as with a dead APIService
         self.lagging: set[GVR] = set()  # their watches deliver nothing
 
@@ -68,8 +67,8 @@ class ChangingApi(MemoryApi):
         self.forget_history()
 
     async def send(self, request: Request) -> Response:
-        self.requests += 1
         if any(request.target.startswith(f"/apis/{group}/".encode()) for group in self.failing_groups):
+            self.requests.append((request.method, request.path))
             return Response(503, content=b"service unavailable")
         return await super().send(request)
 
@@ -79,7 +78,7 @@ class ChangingApi(MemoryApi):
 
 
 @contextlib.asynccontextmanager
-async def managing(api: MemoryApi, *builders: Callable[[Context], Runnable]) -> AsyncIterator[None]:
+async def managing(api: FakeApi, *builders: Callable[[Context], Runnable]) -> AsyncIterator[None]:
     """Run controllers as the manager does. It is meant for virtual time."""
     async with RestClient(Target("http://api"), transport=api) as client, Background("test") as background:
         background.spawn("manager", run_controllers(client, Options(), builders))

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from apimachinery.objects import Object
 from kubeclient import resources as r
-from tests.controllers.memoryapi import MemoryApi
 from tests.controllers.world import World
+from tests.support.fakeapi.api import FakeApi
 
 
-def fresh(api: MemoryApi, gvr: r.GVR, name: str, namespace: str = "") -> Object:
+def fresh(api: FakeApi, gvr: r.GVR, name: str, namespace: str = "") -> Object:
     found = api.get(gvr, name, namespace)
     assert found is not None
     return found

@@ -36,7 +36,7 @@ from controllers.addons.plan import (
 from kubeclient import resources as r
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubeclient.transport import Target
-from tests.controllers.memoryapi import MemoryApi
+from tests.support.fakeapi.api import FakeApi
 from tests.support.fakeapi.server import Call
 
 OURS = [{"manager": FIELD_MANAGER, "operation": "Apply"}]
@@ -192,7 +192,7 @@ def test_the_stamp_shows_every_change(tmp_path: Path) -> None:
 # -- the loop ------------------------------------------------------------------------------------------------
 
 
-class ApplyingApi(MemoryApi):
+class ApplyingApi(FakeApi):
     """The API in memory, which notes the field manager of an apply patch."""
 
     def _handle(self, call: Call) -> Object:

@@ -17,8 +17,8 @@ from kubeclient.resources import DEPLOYMENTS, HORIZONTALPODAUTOSCALERS, PODS
 from tests.controllers import make
 from tests.controllers.bench import Bench
 from tests.controllers.conftest import run
-from tests.controllers.memoryapi import MemoryApi
 from tests.controllers.world import World
+from tests.support.fakeapi.api import FakeApi
 from tests.support.fakeapi.server import Call
 
 NOW = o.parse_time(make.START) + 1000
@@ -188,7 +188,7 @@ def test_limits(
 # -- loops ---------------------------------------------------------------------------------------------------
 
 
-class WithMetrics(MemoryApi):
+class WithMetrics(FakeApi):
     """Also serves pods.metrics.k8s.io if it has metrics, and the scale subresource of Deployments."""
 
     cpu: str | None = None
@@ -217,7 +217,7 @@ class WithMetrics(MemoryApi):
         return super()._handle(call)
 
 
-def fill(api: MemoryApi, size: int) -> None:
+def fill(api: FakeApi, size: int) -> None:
     for number in range(size):
         pod = make.pod(f"web-{number}", labels={"app": "web"})
         pod["spec"]["containers"] = [{"name": "c", "resources": {"requests": {"cpu": "1"}}}]
@@ -225,7 +225,7 @@ def fill(api: MemoryApi, size: int) -> None:
         api.put(PODS, pod)
 
 
-def condition(api: MemoryApi, kind: str) -> tuple[str, str, str]:
+def condition(api: FakeApi, kind: str) -> tuple[str, str, str]:
     found = api.get(HORIZONTALPODAUTOSCALERS, "hpa", "default")
     assert found is not None
     entry = o.condition(found, kind)
@@ -233,7 +233,7 @@ def condition(api: MemoryApi, kind: str) -> tuple[str, str, str]:
     return entry["status"], entry["reason"], entry["message"]
 
 
-def size(api: MemoryApi) -> int:
+def size(api: FakeApi) -> int:
     found = api.get(DEPLOYMENTS, "web", "default")
     assert found is not None
     return o.replicas(found)

@@ -28,8 +28,8 @@ from pki.signer import Signer
 from tests.controllers import make
 from tests.controllers.certificates import CLIENT_USAGES, KEY, csr
 from tests.controllers.conftest import run
-from tests.controllers.memoryapi import MemoryApi
 from tests.controllers.world import World
+from tests.support.fakeapi.api import FakeApi
 
 NOW = o.parse_time(make.START)
 START = dt.datetime.fromtimestamp(NOW, dt.UTC)
@@ -140,7 +140,7 @@ def test_clean_up() -> None:
     assert is_due(issued, NOW + 7201)  # the certificate has ended
 
 
-class Reviewing(MemoryApi):
+class Reviewing(FakeApi):
     """Serves access reviews. The subresources in `allowed` may be created."""
 
     allowed: tuple[str, ...] = ()

@@ -38,12 +38,12 @@ def test_the_manager_is_idle_again_after_crds_came_moved_and_left(
     caplog.set_level(logging.DEBUG)
 
     async def five_minutes(api: ChangingApi) -> dict[str, int]:
-        api.requests = 0
+        api.requests.clear()
         caplog.clear()
         await asyncio.sleep(300)
         return {
             "watches": len(api.watches),
-            "requests": api.requests,
+            "requests": len(api.requests),
             "lines": len(caplog.records),
             "tasks": len(asyncio.all_tasks()),
         }

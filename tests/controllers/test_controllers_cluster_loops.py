@@ -25,8 +25,8 @@ from kubeclient.http1.message import Request, Response
 from tests.controllers import make
 from tests.controllers.conftest import run
 from tests.controllers.heartbeats import fresh, heartbeat
-from tests.controllers.memoryapi import MemoryApi
 from tests.controllers.world import World, running_status
+from tests.support.fakeapi.api import FakeApi
 
 
 def daemonset(**spec: Any) -> Object:
@@ -38,7 +38,7 @@ def daemonset(**spec: Any) -> Object:
     }
 
 
-def ds_done(api: MemoryApi, image: str, nodes: int) -> bool:
+def ds_done(api: FakeApi, image: str, nodes: int) -> bool:
     status = o.status(fresh(api, r.DAEMONSETS, "ds", "default"))
     images = {p["spec"]["containers"][0]["image"] for p in api.all(r.PODS)}
     names = ("updatedNumberScheduled", "numberAvailable", "desiredNumberScheduled", "currentNumberScheduled")
@@ -98,7 +98,7 @@ def test_daemonset_replaces_a_failed_pod_after_a_backoff() -> None:
     run(scenario())
 
 
-def slices_of(api: MemoryApi) -> list[tuple[str, bool, bool, bool]]:
+def slices_of(api: FakeApi) -> list[tuple[str, bool, bool, bool]]:
     out = []
     for found in api.all(r.ENDPOINTSLICES):
         for endpoint in found["endpoints"]:
@@ -308,7 +308,7 @@ def test_a_silent_node_is_tainted_and_its_pods_leave_after_their_toleration() ->
     run(scenario())
 
 
-class SlowApi(MemoryApi):
+class SlowApi(FakeApi):
     """An API in which every write takes a second of virtual time."""
 
     world: World
@@ -459,7 +459,7 @@ def owned(gvr: r.GVR, name: str, *owners: Object, block: bool = True, namespace:
     return {"metadata": make.meta(name, namespace, ownerReferences=references), "spec": {}}
 
 
-def gone(api: MemoryApi, gvr: r.GVR, name: str) -> bool:
+def gone(api: FakeApi, gvr: r.GVR, name: str) -> bool:
     return api.get(gvr, name, "default") is None
 
 

@@ -21,8 +21,8 @@ from controllers.ttlafterfinished import TTLAfterFinishedController
 from kubeclient.resources import CRONJOBS, JOBS
 from tests.controllers import make
 from tests.controllers.conftest import run
-from tests.controllers.memoryapi import MemoryApi
 from tests.controllers.world import World
+from tests.support.fakeapi.api import FakeApi
 
 NEW_YORK = zoneinfo.ZoneInfo("America/New_York")
 
@@ -237,7 +237,7 @@ def finish(world: World, kind: str = "Complete") -> None:
             world.api.put(JOBS, {**job, "status": {"startTime": world.now(), **status}})
 
 
-def status_of(api: MemoryApi) -> Object:
+def status_of(api: FakeApi) -> Object:
     found = api.get(CRONJOBS, "tick", "default")
     assert found is not None
     return o.status(found)

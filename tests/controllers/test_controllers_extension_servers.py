@@ -64,7 +64,7 @@ class Extended(ChangingApi):
         super().__init__()
         self.serve(SHOPS, with_crd=False)
         self.called: set[str] = set()
-        self.responses: dict[str, tuple[int, Damaged]] = {}
+        self.damaged: dict[str, tuple[int, Damaged]] = {}
         for path, status, body in CALLS.values():
             if status == 200:
                 self.respond(path, body)
@@ -82,17 +82,17 @@ class Extended(ChangingApi):
         self.put(r.PODS, make.changed(pod, metadata={"ownerReferences": [OWNER]}))
 
     def respond(self, path: str, body: object, status: int = 200) -> None:
-        self.responses[path] = (status, Damaged("", "", orjson.dumps(body)))
+        self.damaged[path] = (status, Damaged("", "", orjson.dumps(body)))
 
     def reason(self, gvr: r.GVR, condition: str) -> str:
         return str((o.condition(self.all(gvr)[0], condition) or {}).get("reason", ""))
 
     async def send(self, request: Request) -> Response:
         path = f"watch {request.path}" if request.stream else request.path
-        if path not in self.responses:
+        if path not in self.damaged:
             return await super().send(request)
         self.called.add(path)
-        status, response = self.responses[path]
+        status, response = self.damaged[path]
         await asyncio.sleep(30 if response.slow else 0.01)
         if request.stream:
             return Response(status, stream=one_event(response.body))
@@ -114,7 +114,7 @@ def test_a_damaged_response_harms_nothing_else(
 
     async def scenario() -> None:
         api = Extended()
-        api.responses[path] = (status, damaged)
+        api.damaged[path] = (status, damaged)
         async with managing(api, HorizontalPodAutoscalerController, DisruptionController, GarbageCollector):
             await asyncio.sleep(70)
             gone = {"apiVersion": "v1", "kind": "Secret", "name": "gone", "uid": "3"}
@@ -143,11 +143,11 @@ def test_a_budget_allows_nothing_while_a_scale_cannot_be_read(status: int, fault
 
         async with managing(api, DisruptionController):
             assert await allowed_soon() == 1
-            valid, api.responses[SCALE] = api.responses[SCALE], (status, Damaged(fault, "", body))
+            valid, api.damaged[SCALE] = api.damaged[SCALE], (status, Damaged(fault, "", body))
             api.put_pod("c", ready=False)
             assert await allowed_soon() == 0
             assert api.reason(r.PODDISRUPTIONBUDGETS, "DisruptionAllowed") == "SyncFailed"
-            api.responses[SCALE] = valid
+            api.damaged[SCALE] = valid
             await asyncio.sleep(60)
             assert await allowed_soon() == 1
 

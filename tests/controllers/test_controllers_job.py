@@ -22,8 +22,8 @@ from kubeclient.resources import JOBS, PODS
 from tests.controllers import make
 from tests.controllers.conftest import run
 from tests.controllers.jobs import job, new
-from tests.controllers.memoryapi import MemoryApi
 from tests.controllers.world import World, running_status
+from tests.support.fakeapi.api import FakeApi
 
 NOW = o.parse_time(make.START) + 1000
 
@@ -408,13 +408,13 @@ def work(
     return play
 
 
-def status_of(api: MemoryApi) -> Object:
+def status_of(api: FakeApi) -> Object:
     found = api.get(JOBS, "sum", "default")
     assert found is not None
     return o.status(found)
 
 
-def has(api: MemoryApi, kind: str) -> bool:
+def has(api: FakeApi, kind: str) -> bool:
     found = o.find_condition(status_of(api).get("conditions") or (), kind)
     return found is not None and found["status"] == "True"
 

@@ -20,9 +20,9 @@ from kubeclient import resources as r
 from tests.controllers import make
 from tests.controllers.bench import BROKEN, EXISTS, GONE, Bench
 from tests.controllers.conftest import run
-from tests.controllers.memoryapi import MemoryApi
 from tests.controllers.volumes import bound, claim, storage_class
 from tests.controllers.world import World
+from tests.support.fakeapi.api import FakeApi
 
 SETTINGS = Settings()
 CLASS = storage_class("local", SETTINGS.provisioner, "WaitForFirstConsumer")
@@ -168,7 +168,7 @@ def prepared() -> tuple[World, Disks]:
     return world, Disks(world)
 
 
-def only_volume(api: MemoryApi) -> Object:
+def only_volume(api: FakeApi) -> Object:
     return (api.all(r.PERSISTENTVOLUMES) or [{}])[0]
 
 

@@ -15,15 +15,15 @@ from controllers.runtime import Context, Controller
 from kubeclient.resources import DEPLOYMENTS, PODS, REPLICASETS
 from tests.controllers import make
 from tests.controllers.conftest import run
-from tests.controllers.memoryapi import MemoryApi
 from tests.controllers.world import World, running_status
+from tests.support.fakeapi.api import FakeApi
 
 
 def replicasets(ctx: Context) -> ReplicaSetController:
     return ReplicaSetController(ctx, workers=2)
 
 
-def sizes(api: MemoryApi) -> dict[str, int]:
+def sizes(api: FakeApi) -> dict[str, int]:
     """The number of pods by image, without terminating ones."""
     out: dict[str, int] = {}
     for pod in api.all(PODS):
@@ -33,20 +33,20 @@ def sizes(api: MemoryApi) -> dict[str, int]:
     return out
 
 
-def status_of(api: MemoryApi, name: str = "web") -> Object:
+def status_of(api: FakeApi, name: str = "web") -> Object:
     found = api.get(DEPLOYMENTS, name, "default")
     assert found is not None
     return o.status(found)
 
 
-def set_image(api: MemoryApi, image: str) -> None:
+def set_image(api: FakeApi, image: str) -> None:
     found = api.get(DEPLOYMENTS, "web", "default")
     assert found is not None
     found["spec"]["template"]["spec"]["containers"][0]["image"] = image
     api.put(DEPLOYMENTS, found)
 
 
-def complete(api: MemoryApi, image: str, size: int) -> bool:
+def complete(api: FakeApi, image: str, size: int) -> bool:
     found = api.get(DEPLOYMENTS, "web", "default")
     assert found is not None
     counts = {
@@ -142,7 +142,7 @@ def test_replicaset_adopts_orphans_and_releases_strangers() -> None:
     run(scenario())
 
 
-def sizes_of_owned(api: MemoryApi, rs: Object) -> int:
+def sizes_of_owned(api: FakeApi, rs: Object) -> int:
     return sum(o.is_controlled_by(pod, rs) for pod in api.all(PODS))
 
 

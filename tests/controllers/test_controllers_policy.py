@@ -26,8 +26,8 @@ from kubeclient.resources import (
 )
 from tests.controllers import make
 from tests.controllers.conftest import run
-from tests.controllers.memoryapi import MemoryApi
 from tests.controllers.world import World
+from tests.support.fakeapi.api import FakeApi
 
 NOW = o.parse_time(make.START) + 1000
 
@@ -82,7 +82,7 @@ def test_evicted_pods_are_not_counted_until_they_are_gone_or_stay_too_long() -> 
     assert status["disruptedPods"] == {"p1": late}
 
 
-def owned(api: MemoryApi, size: int) -> None:
+def owned(api: FakeApi, size: int) -> None:
     deployment = api.put(DEPLOYMENTS, make.deployment(size=size))
     reference = o.owner_reference(deployment, "apps/v1", "Deployment")
     rs = api.put(REPLICASETS, make.replicaset("web-1", size, ownerReferences=[reference]))
@@ -90,13 +90,13 @@ def owned(api: MemoryApi, size: int) -> None:
         api.put(PODS, make.pod(f"web-{number}", owner=rs, labels={"app": "web"}))
 
 
-def status_of(api: MemoryApi) -> Object:
+def status_of(api: FakeApi) -> Object:
     found = api.get(PODDISRUPTIONBUDGETS, "pdb", "default")
     assert found is not None
     return o.status(found)
 
 
-def allowed_condition(api: MemoryApi) -> tuple[str, str]:
+def allowed_condition(api: FakeApi) -> tuple[str, str]:
     found = o.find_condition(status_of(api)["conditions"], "DisruptionAllowed")
     assert found is not None
     return found["status"], found["reason"]

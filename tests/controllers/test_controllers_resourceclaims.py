@@ -14,8 +14,8 @@ from controllers.resourceclaims import plan as rc
 from kubeclient import resources as r
 from tests.controllers import make
 from tests.controllers.conftest import run
-from tests.controllers.memoryapi import Killed
 from tests.controllers.world import World
+from tests.support.fakeapi.api import Killed
 
 TEMPLATE: Object = {
     "metadata": make.meta("gpu"),

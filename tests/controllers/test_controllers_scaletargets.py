@@ -11,12 +11,12 @@ from kubeclient.rest import RestClient
 from kubeclient.transport import Target
 from tests.controllers import make
 from tests.controllers.conftest import run
-from tests.controllers.memoryapi import MemoryApi
+from tests.support.fakeapi.api import FakeApi
 
 
 def test_a_target_that_has_changed_since_it_was_read_is_scaled() -> None:
     async def scenario() -> None:
-        async with RestClient(Target("http://api"), transport=MemoryApi()) as client:
+        async with RestClient(Target("http://api"), transport=FakeApi()) as client:
             made = await client.create(DEPLOYMENTS, {"metadata": make.meta("web"), "spec": {"replicas": 1}})
             targets, namespace = ScaleTargets(client), made["metadata"]["namespace"]
             gvr, scale = await targets.get("apps/v1", "Deployment", namespace, "web")

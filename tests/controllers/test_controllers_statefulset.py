@@ -15,9 +15,9 @@ from controllers.statefulset.plan import View, compute_plan, compute_status, rev
 from kubeclient.resources import CONTROLLERREVISIONS, PERSISTENTVOLUMECLAIMS, PODS, STATEFULSETS
 from tests.controllers import make
 from tests.controllers.conftest import run
-from tests.controllers.memoryapi import MemoryApi
 from tests.controllers.statefulsets import statefulset
 from tests.controllers.world import World
+from tests.support.fakeapi.api import FakeApi
 
 CLAIM: Object = {"metadata": {"name": "data"}, "spec": {"resources": {"requests": {"storage": "1Gi"}}}}
 
@@ -224,21 +224,21 @@ def test_status_completes_the_update_when_all_are_new_and_ready() -> None:
 # -- loops ---------------------------------------------------------------------------------------------------
 
 
-def image(api: MemoryApi, name: str = "web:2") -> None:
+def image(api: FakeApi, name: str = "web:2") -> None:
     found = api.get(STATEFULSETS, "db", "default")
     assert found is not None
     found["spec"]["template"]["spec"]["containers"][0]["image"] = name
     api.put(STATEFULSETS, found)
 
 
-def scale(api: MemoryApi, size: int) -> None:
+def scale(api: FakeApi, size: int) -> None:
     found = api.get(STATEFULSETS, "db", "default")
     assert found is not None
     found["spec"]["replicas"] = size
     api.put(STATEFULSETS, found)
 
 
-def done(api: MemoryApi, name: str, size: int) -> bool:
+def done(api: FakeApi, name: str, size: int) -> bool:
     found = api.get(STATEFULSETS, "db", "default")
     assert found is not None
     status, pods = o.status(found), api.all(PODS)

@@ -23,9 +23,9 @@ from kubeclient.rest import RestClient
 from kubeclient.transport import Target
 from tests.controllers import make
 from tests.controllers.conftest import run
-from tests.controllers.memoryapi import MemoryApi
 from tests.controllers.volumes import RWO, RWX, bound, claim, storage_class, volume
 from tests.controllers.world import World
+from tests.support.fakeapi.api import FakeApi
 
 
 def ref(to: Object, **extra: Any) -> Object:
@@ -226,7 +226,7 @@ def test_claims_share_the_volumes_out_and_the_last_one_waits() -> None:
 
 def test_a_volume_outlives_its_claim_and_is_free_when_an_administrator_frees_it() -> None:
     async def scenario() -> None:
-        world, api = World(), MemoryApi()
+        world, api = World(), FakeApi()
         world.api = api
         api.put(r.PERSISTENTVOLUMES, volume("v", phase=""))
         api.put(r.PERSISTENTVOLUMECLAIMS, claim())
@@ -267,7 +267,7 @@ def test_a_claim_whose_volume_vanishes_is_lost() -> None:
 
 def test_a_provisioner_is_called_and_its_volume_is_bound() -> None:
     async def scenario() -> None:
-        world, api = World(), MemoryApi()
+        world, api = World(), FakeApi()
         world.api = api
         api.put(r.STORAGECLASSES, storage_class("later", mode="WaitForFirstConsumer"))
         mine = api.put(r.PERSISTENTVOLUMECLAIMS, claim(storageClassName="later"))

@@ -9,7 +9,7 @@ from apimachinery import persistentvolumes as pv
 from apimachinery.objects import Object
 from kubeclient import resources as r
 from tests.controllers import make
-from tests.controllers.memoryapi import MemoryApi
+from tests.support.fakeapi.api import FakeApi
 
 RWO, RWX = "ReadWriteOnce", "ReadWriteMany"
 
@@ -39,7 +39,7 @@ def storage_class(name: str, provisioner: str = "x.dev/y", mode: str = "Immediat
     return {"metadata": metadata, "provisioner": provisioner, "volumeBindingMode": mode}
 
 
-def bound(api: MemoryApi, name: str = "data") -> str:
+def bound(api: FakeApi, name: str = "data") -> str:
     """The name of the volume if claim and volume refer to each other, otherwise ""."""
     found = api.get(r.PERSISTENTVOLUMECLAIMS, name, "default") or {}
     where = str(o.spec(found).get("volumeName") or "")

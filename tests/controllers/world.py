@@ -16,7 +16,7 @@ from kubeclient.informer import InformerFactory
 from kubeclient.resources import PODS
 from kubeclient.rest import RestClient
 from kubeclient.transport import Target
-from tests.controllers.memoryapi import MemoryApi
+from tests.support.fakeapi.api import FakeApi
 
 
 class Events:
@@ -37,8 +37,8 @@ class Events:
 class World:
     """One API, one clock, and the controllers of one manager."""
 
-    def __init__(self, api: MemoryApi | None = None) -> None:
-        self.api = api or MemoryApi()
+    def __init__(self, api: FakeApi | None = None) -> None:
+        self.api = api or FakeApi()
         self.events = Events()
 
     @property

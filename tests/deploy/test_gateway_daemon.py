@@ -29,7 +29,7 @@ from deploy.topology import ROUTER, Topology
 from kubeclient.resources import ENDPOINTSLICES, NODES, SERVICES
 from kubeclient.rest import RestClient
 from tests.deploy.bringup.stubhosts import DOCUMENT, SMALL
-from tests.support.fakeapi.server import Server
+from tests.support.fakeapi.api import FakeApi
 from tests.support.polling import poll
 from tests.support.privatemachine import PrivateMachine
 
@@ -98,7 +98,7 @@ async def running(flags: Values) -> AsyncIterator[RestClient]:
         )
         stack.callback(transport.close)
         listener = socket.create_server(("127.0.0.1", 6443))
-        api = group.create_task(serve(Server(), sock=listener, shutdown_grace=0))
+        api = group.create_task(serve(FakeApi(), sock=listener, shutdown_grace=0))
         gateway = group.create_task(app.run(flags))
         async with RestClient.from_kubeconfig(flags.kubeconfig) as client:
             await client.create(NODES, {"metadata": {"name": "worker-0"}})

@@ -11,8 +11,8 @@ import pytest
 from apimachinery import meta
 from kubeclient import events
 from kubeclient.events import Correlator, EventRecorder, Outcome
-from tests.kubeclient.fakeapi import running
 from tests.kubeclient.loops import eventually, on_loop
+from tests.support.fakeapi.api import running
 
 POD = {
     "apiVersion": "v1",

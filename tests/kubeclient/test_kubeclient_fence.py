@@ -9,14 +9,14 @@ from kubeclient.fence import Fence, FencedTransport
 from kubeclient.resources import CONFIGMAPS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubeclient.transport import Target
-from tests.controllers.memoryapi import MemoryApi
+from tests.support.fakeapi.api import FakeApi
 
 
 def test_writes_pass_while_the_lease_is_fresh() -> None:
     async def scenario() -> None:
         clock = virtualtime.running_clock()
         fence = Fence("kube-system/manager", "me", 15.0, clock)
-        fenced = FencedTransport(MemoryApi(), fence)
+        fenced = FencedTransport(FakeApi(), fence)
         async with RestClient(Target("http://api"), transport=fenced, clock=clock) as client:
 
             async def write(name: str) -> None:

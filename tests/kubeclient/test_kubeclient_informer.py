@@ -17,8 +17,8 @@ from kubeclient.informer import Informer, InformerFactory
 from kubeclient.resources import NODES, PODS
 from kubeclient.rest import RestClient, WatchEvent
 from kubeclient.store import CacheMutatedError, Store
-from tests.kubeclient.fakeapi import running
 from tests.kubeclient.loops import eventually, on_loop
+from tests.support.fakeapi.api import running
 
 ROOT = "/api/v1/namespaces/a/pods"
 
@@ -62,15 +62,15 @@ def test_lists_in_pages_then_follows(monkeypatch: pytest.MonkeyPatch) -> None:
     async def test() -> None:
         async with running() as (api, client):
             for name in "abcde":
-                api.put(ROOT, pod(name))
+                api.store(ROOT, pod(name))
             async with informing(client) as (informer, journal):
                 assert api.lists == 3
                 assert sorted(informer.store.keys()) == [f"a/{name}" for name in "abcde"]
                 first = informer.store.get("a/a")
                 assert first is not None
                 assert (first["kind"], first["apiVersion"]) == ("Pod", "v1")
-                api.put(ROOT, pod("f"))
-                api.put(ROOT, pod("a", touched="yes"))
+                api.store(ROOT, pod("f"))
+                api.store(ROOT, pod("a", touched="yes"))
                 api.remove(f"{ROOT}/b")
                 await eventually(lambda: journal.entries[5:] == ["+f", "~a", "-b"])
                 assert informer.resource_version == str(api.revision)
@@ -82,12 +82,12 @@ def test_lists_in_pages_then_follows(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_cut_watch_is_resumed_without_listing_again() -> None:
     async def test() -> None:
         async with running() as (api, client):
-            api.put(ROOT, pod("a"))
+            api.store(ROOT, pod("a"))
             async with informing(client) as (_, journal):
                 for name in "bcd":
                     await eventually(lambda: api.watchers == 1)
                     api.cut()
-                    api.put(ROOT, pod(name))
+                    api.store(ROOT, pod(name))
                     await eventually(lambda name=name: f"+{name}" in journal.entries)  # type: ignore[misc]
                 assert journal.entries == ["+a", "+b", "+c", "+d"]
                 assert api.lists == 1
@@ -98,9 +98,9 @@ def test_a_cut_watch_is_resumed_without_listing_again() -> None:
 def test_after_compaction_deletions_that_were_missed_are_reported() -> None:
     async def test() -> None:
         async with running() as (api, client):
-            api.put(ROOT, pod("gone"))
-            api.put(ROOT, pod("again"))
-            api.put(ROOT, pod("stays"))
+            api.store(ROOT, pod("gone"))
+            api.store(ROOT, pod("again"))
+            api.store(ROOT, pod("stays"))
             async with informing(client) as (informer, journal):
                 await eventually(lambda: api.watchers == 1)
                 del journal.entries[:]
@@ -121,7 +121,7 @@ def test_after_compaction_deletions_that_were_missed_are_reported() -> None:
 def test_an_error_event_in_the_stream_leads_to_a_new_list() -> None:
     async def test() -> None:
         async with running() as (api, client):
-            api.put("/api/v1/nodes", {"metadata": {"name": "other"}})
+            api.store("/api/v1/nodes", {"metadata": {"name": "other"}})
             async with informing(client) as (_, journal):
                 await eventually(lambda: api.watchers == 1)
                 api.revision += 5
@@ -160,7 +160,7 @@ def test_lists_back_off_while_each_watch_expires() -> None:
 def test_failing_lists_are_tried_again() -> None:
     async def test() -> None:
         async with running() as (api, client):
-            api.put(ROOT, pod("a"))
+            api.store(ROOT, pod("a"))
             api.responses.extend([(500, {}, b"boom"), (403, {}, b"{}")])
             async with informing(client) as (_, journal):
                 assert journal.entries == ["+a"]
@@ -178,7 +178,7 @@ def test_a_handler_that_raises_disturbs_nobody() -> None:
 
             informer.add_handler(on_add=broken)
             journal = Journal(informer)
-            api.put(ROOT, pod("a"))
+            api.store(ROOT, pod("a"))
             async with asyncio.TaskGroup() as group:
                 task = group.create_task(informer.run())
                 await informer.wait_synced(5)
@@ -193,13 +193,13 @@ def test_a_handler_that_raises_disturbs_nobody() -> None:
 def test_changing_a_cached_object_is_detected() -> None:
     async def test() -> None:
         async with running() as (api, client):
-            api.put(ROOT, pod("a"))
+            api.store(ROOT, pod("a"))
             with pytest.raises(ExceptionGroup) as caught:
                 async with informing(client) as (informer, _):
                     cached = informer.store.get("a/a")
                     assert cached is not None
                     cached["metadata"]["labels"]["oops"] = "changed"
-                    api.put(ROOT, pod("a"))
+                    api.store(ROOT, pod("a"))
                     await asyncio.Event().wait()  # the informer's failure stops it
             assert caught.group_contains(CacheMutatedError, match="a/a was changed")
 
@@ -209,8 +209,8 @@ def test_changing_a_cached_object_is_detected() -> None:
 def test_a_factory_shares_informers_and_starts_late_ones() -> None:
     async def test() -> None:
         async with running() as (api, client):
-            api.put(ROOT, pod("a"))
-            api.put("/api/v1/nodes", {"metadata": {"name": "n"}})
+            api.store(ROOT, pod("a"))
+            api.store("/api/v1/nodes", {"metadata": {"name": "n"}})
             factory = InformerFactory(client)
             pods = factory.informer(PODS)
             assert factory.informer(PODS) is pods
@@ -322,7 +322,7 @@ def test_a_slow_first_list_is_logged_and_waited_for(caplog: pytest.LogCaptureFix
 def test_after_a_restore_it_lists_again_and_awaits_no_lost_write(status: dict[str, Any]) -> None:
     async def test() -> None:
         async with running() as (api, client):
-            before = api.put(ROOT, pod("a"))
+            before = api.store(ROOT, pod("a"))
             async with informing(client) as (informer, journal):
                 await eventually(lambda: api.watchers == 1)
                 lost = informer.expect(stored("b", "u", "999"))
@@ -344,7 +344,7 @@ def test_a_list_decides_about_an_overdue_write(monkeypatch: pytest.MonkeyPatch) 
         async with running() as (api, client), informing(client) as (informer, _):
             lost = informer.expect(stored("b", "u", "999"))
             assert not informer.has_seen(lost)
-            api.put(ROOT, pod("a"))
+            api.store(ROOT, pod("a"))
             await eventually(lambda: informer.has_seen(lost))
             assert api.lists == 2
 
@@ -361,7 +361,7 @@ def test_an_informer_stops_with_its_last_user() -> None:
             assert second.informer(PODS) is informer
             await eventually(lambda: api.watchers == 1)
             first.release(informer)
-            api.put(ROOT, pod("a"))
+            api.store(ROOT, pod("a"))
             await eventually(lambda: len(informer.store) == 1)
             second.release(informer)
             await eventually(lambda: api.watchers == 0)

@@ -26,8 +26,8 @@ from kubeclient.resources import (
 )
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubeclient.transport import NotInCluster, Target, TokenFile
-from tests.kubeclient.fakeapi import running
 from tests.kubeclient.loops import eventually, on_loop
+from tests.support.fakeapi.api import running
 from tests.support.ports import free_port
 
 ROOT = "/api/v1/namespaces/a/pods"
@@ -116,7 +116,7 @@ def test_what_is_sent_again(method: str, response: tuple[int, dict[str, str]], r
     async def test() -> None:
         clock = virtualtime.running_clock()
         async with running() as (api, _):
-            api.put(ROOT, {"metadata": {"name": "x", "namespace": "a"}})
+            api.store(ROOT, {"metadata": {"name": "x", "namespace": "a"}})
             api.responses.extend([(*response, b"busy")] * 2)
             target = Target(f"http://127.0.0.1:{api.port}")
             async with RestClient(target, rng=lambda: 0.0) as client:
@@ -205,7 +205,7 @@ def test_a_watch_yields_events_and_ends() -> None:
     async def test() -> None:
         async with running() as (api, client):
             since = str(api.revision)
-            api.put(ROOT, {"metadata": {"name": "x", "namespace": "a"}})
+            api.store(ROOT, {"metadata": {"name": "x", "namespace": "a"}})
             events = client.watch(PODS, "a", resource_version=since)
             async with contextlib.aclosing(events):
                 first = await anext(events)
@@ -223,7 +223,7 @@ def test_a_watch_yields_events_and_ends() -> None:
 def test_abandoning_a_watch_closes_its_connection() -> None:
     async def test() -> None:
         async with running() as (api, client):
-            api.put(ROOT, {"metadata": {"name": "x", "namespace": "a"}})
+            api.store(ROOT, {"metadata": {"name": "x", "namespace": "a"}})
             async with contextlib.aclosing(client.watch(PODS, resource_version="0")) as events:
                 async for _ in events:
                     break

@@ -1,21 +1,20 @@
-"""The fake API for tests of whole kubelets, over real HTTP. It also issues tokens.
+"""The fake API with what only the kubelet's tests need: bound pods and tokens.
 
 Kubelets meet the real server in tests/e2e.
 """
 
 from __future__ import annotations
 
-import asyncio
 import uuid
-from collections.abc import Callable
 
 from apimachinery import errors
 from apimachinery.objects import Object
-from tests.support.fakeapi.server import Call, Server
+from tests.support.fakeapi.api import FakeApi
+from tests.support.fakeapi.server import Call
 from tests.support.fakeapi.verbs import START
 
 
-class MemoryApi(Server):
+class KubeletApi(FakeApi):
     issued_prefix: str | None = "token-for"  # how new tokens begin; None makes token requests fail
 
     async def write(self, path: str, obj: Object, event: str = "") -> Object:
@@ -39,12 +38,6 @@ class MemoryApi(Server):
         pod = self.objects[path]
         marks = {"deletionTimestamp": START, "deletionGracePeriodSeconds": grace}
         await self.write(path, {**pod, "metadata": {**pod["metadata"], **marks}})
-
-    async def until(self, condition: Callable[[], object], timeout: float = 10.0) -> None:
-        """Wait until a condition on the objects is true. Raises TimeoutError."""
-        async with asyncio.timeout(timeout):
-            while not condition():
-                await self._changed.wait()
 
     def events(self, reason: str) -> list[Object]:
         return [obj for path, obj in self.objects.items() if "/events/" in path and obj["reason"] == reason]

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from tests.kubelet.api import MemoryApi
+from tests.kubelet.api import KubeletApi
 
 BEGIN = datetime(2026, 1, 1, tzinfo=UTC)
 REQUESTS = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
@@ -32,7 +32,7 @@ def signed(pem: bytes, begin: datetime = BEGIN, days: int = 3650) -> bytes:
     return made.public_bytes(serialization.Encoding.PEM)
 
 
-async def sign_all(api: MemoryApi, begin: datetime, days: int = 1) -> None:
+async def sign_all(api: KubeletApi, begin: datetime, days: int = 1) -> None:
     for path, held in list(api.objects.items()):
         if path.startswith(REQUESTS) and not held.get("status"):
             chain = signed(base64.b64decode(held["spec"]["request"]), begin, days)

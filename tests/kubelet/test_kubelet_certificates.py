@@ -29,7 +29,7 @@ from kubelet.config.certificates import (
     signing_request,
 )
 from pki.kubeconfig import load
-from tests.kubelet.api import MemoryApi
+from tests.kubelet.api import KubeletApi
 from tests.kubelet.signer import BEGIN, REQUESTS, sign_all, signed
 
 
@@ -92,9 +92,9 @@ def test_the_kubeconfig_refers_to_the_current_certificate(tmp_path: Path) -> Non
     assert loaded.cert_pem == store.current.read_bytes()
 
 
-def against(scenario: Callable[[MemoryApi, RestClient], Awaitable[None]]) -> None:
+def against(scenario: Callable[[KubeletApi, RestClient], Awaitable[None]]) -> None:
     async def play() -> None:
-        api = MemoryApi()
+        api = KubeletApi()
         listening: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         async with asyncio.timeout(20), asyncio.TaskGroup() as group:
             server = group.create_task(
@@ -108,7 +108,7 @@ def against(scenario: Callable[[MemoryApi, RestClient], Awaitable[None]]) -> Non
 
 
 def test_a_killed_kubelet_requests_the_same_and_renews_in_time(tmp_path: Path) -> None:
-    async def scenario(api: MemoryApi, client: RestClient) -> None:
+    async def scenario(api: KubeletApi, client: RestClient) -> None:
         store, clock = CertificateStore(tmp_path / "pki"), RealClock()
         async with asyncio.TaskGroup() as group:
             first = group.create_task(obtain(client, store, "worker-0", clock))
@@ -132,7 +132,7 @@ def test_a_killed_kubelet_requests_the_same_and_renews_in_time(tmp_path: Path) -
 
 
 def test_a_denied_request_is_not_sent_again_with_the_same_key(tmp_path: Path) -> None:
-    async def scenario(api: MemoryApi, client: RestClient) -> None:
+    async def scenario(api: KubeletApi, client: RestClient) -> None:
         store = CertificateStore(tmp_path)
         name = signing_request(store.pending_key(), "worker-0")["metadata"]["name"]
         denied = {"conditions": [{"type": "Denied", "message": "not you"}]}

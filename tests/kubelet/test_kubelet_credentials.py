@@ -28,7 +28,7 @@ from kubelet.config.certificates import CertificateStore, signing_request, write
 from kubelet.config.credentials import Credentials, expiry_of
 from pki.kubeconfig import load
 from tests.kubeclient.loops import eventually
-from tests.kubelet.api import MemoryApi
+from tests.kubelet.api import KubeletApi
 from tests.kubelet.signer import REQUESTS, sign_all, signed
 
 NODE = "worker-0"
@@ -80,7 +80,7 @@ def test_when_a_kubeconfig_expires(tmp_path: Path) -> None:
     assert expiry_of(path) == (begin + timedelta(days=3)).timestamp()
 
 
-async def bootstrapped(api: MemoryApi, tmp_path: Path, clock: Wall, port: int) -> Credentials:
+async def bootstrapped(api: KubeletApi, tmp_path: Path, clock: Wall, port: int) -> Credentials:
     """Credentials from a TLS bootstrap, which are valid for a day and in use."""
     server = f"http://127.0.0.1:{port}"
     bootstrap = kubeconfig(tmp_path / "bootstrap", server)
@@ -93,7 +93,7 @@ async def bootstrapped(api: MemoryApi, tmp_path: Path, clock: Wall, port: int) -
     return made
 
 
-async def asked(api: MemoryApi, times: int) -> None:
+async def asked(api: KubeletApi, times: int) -> None:
     await api.until(lambda: sum(path.startswith(REQUESTS) for path in api.objects) >= times)
 
 
@@ -103,7 +103,7 @@ def test_an_expired_certificate_is_requested_anew_with_the_bootstrap_credential(
     """An expired certificate cannot authenticate its renewal, so the kubelet repeats the TLS bootstrap."""
 
     async def play() -> None:
-        api, clock = MemoryApi(), Wall()
+        api, clock = KubeletApi(), Wall()
         listening: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         async with asyncio.timeout(30), asyncio.TaskGroup() as group:
             server = group.create_task(
@@ -184,7 +184,7 @@ def test_the_first_stops_the_others() -> None:
 @pytest.mark.parametrize("bootstrap", ["", "/deleted/by/kubeadm"])
 def test_a_certificate_is_renewed_without_a_bootstrap_kubeconfig(tmp_path: Path, bootstrap: str) -> None:
     async def play() -> None:
-        api, clock = MemoryApi(), Wall()
+        api, clock = KubeletApi(), Wall()
         listening: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         async with asyncio.timeout(30), asyncio.TaskGroup() as group:
             server = group.create_task(
@@ -221,7 +221,7 @@ def test_the_agent_runs_without_credentials_until_its_certificate_is_issued(
             history.append("stopped")
 
     async def play() -> None:
-        api = MemoryApi()
+        api = KubeletApi()
         listening: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         async with asyncio.timeout(30), asyncio.TaskGroup() as group:
             server = group.create_task(

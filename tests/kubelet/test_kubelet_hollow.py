@@ -14,7 +14,7 @@ from kubeclient.transport import Target
 from kubelet.app import declare_flags, hollow_nodes_from
 from kubelet.config.file import ConfigurationError, KubeletConfig
 from kubelet.simulated.hollow import HollowNodes, run_hollow_nodes
-from tests.kubelet.api import MemoryApi
+from tests.kubelet.api import KubeletApi
 
 
 def test_flags_name_the_hollow_nodes() -> None:
@@ -30,7 +30,7 @@ def test_flags_name_the_hollow_nodes() -> None:
 
 def test_pods_of_many_nodes_live_and_go(tmp_path: Path) -> None:
     async def scenario() -> None:
-        api = MemoryApi()
+        api = KubeletApi()
         listening: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         async with asyncio.timeout(20), asyncio.TaskGroup() as group:
             server = group.create_task(

@@ -20,7 +20,7 @@ from kubelet.config.settings import Settings
 from kubelet.cri.fake import FakeRuntime
 from kubelet.linux import cgroups
 from kubelet.standalone import StandaloneKubelet, client_without_server
-from tests.kubelet.api import MemoryApi
+from tests.kubelet.api import KubeletApi
 
 NODE = "/api/v1/nodes/worker-0"
 DEADLINE = 30.0  # seconds for a scenario
@@ -33,7 +33,7 @@ class World:
     def __init__(self, tmp_path: Path) -> None:
         self.root = tmp_path
         self.config = KubeletConfig(static_pod_path=str(tmp_path / "manifests"))
-        self.api = MemoryApi()
+        self.api = KubeletApi()
         self.runtime = FakeRuntime(RealClock().now, pullable={"pullable:1"})
         self.runtime.add_images(["busybox:1.36"])
         self.kubelet: Kubelet | None = None

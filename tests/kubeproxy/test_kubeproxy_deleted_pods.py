@@ -18,10 +18,10 @@ from kubeproxy.policy import FROM_PODS, compile_policies
 from kubeproxy.policy_agent import PolicyAgent
 from kubeproxy.reconcile import Reconciler
 from kubeproxy.trace import Packet, Tracer
-from tests.kubeclient.fakeapi import running
 from tests.kubeclient.loops import eventually, on_loop
 from tests.kubeproxy.fakenft import FakeNft
 from tests.kubeproxy.policies import policy
+from tests.support.fakeapi.api import running
 from tests.support.families import both_families, translated
 
 # It is in the name of a socket, which all tests of the machine share. Forks of one run get the same number.
@@ -55,8 +55,8 @@ async def isolated_web(
         return Tracer(tables[family].rules).send(packet).verdict == "accept"
 
     async with running() as (api, client), asyncio.TaskGroup() as group:
-        api.put(POLICIES, policy("web", policyTypes=["Egress"]))
-        api.put(PODS, pod("web", WEB))
+        api.store(POLICIES, policy("web", policyTypes=["Egress"]))
+        api.store(PODS, pod("web", WEB))
         agent = PolicyAgent(
             client, NODE, nft=lambda name: tables[of_table(name)], link_local=LinkLocalFilter(FakeNft)
         )
@@ -78,9 +78,9 @@ async def isolated_web(
 def test_a_deleted_pod(family: IPFamily, last_status: Any, stays_isolated: bool) -> None:
     async def test() -> None:
         async with isolated_web(family) as (api, passes):
-            api.put(PODS, last_status)
+            api.store(PODS, last_status)
             api.remove(f"{PODS}/web")
-            api.put(PODS, pod("second", SECOND))
+            api.store(PODS, pod("second", SECOND))
             await eventually(lambda: not passes(SECOND, OUTSIDE))
             assert passes(WEB, OUTSIDE) is not stays_isolated
             assert passes(OUTSIDE, WEB), "it was never isolated for ingress"
@@ -108,7 +108,7 @@ def test_the_next_pod_with_the_address_waits_until_it_is_open(monkeypatch: pytes
             for _ in range(2):
                 await policygate.ask(NODE, policygate.NewPod("shop", "other", "10.200.0.9", {}))
             assert not asking.done()
-            api.put(PODS, pod("db", SECOND, app="db"))
+            api.store(PODS, pod("db", SECOND, app="db"))
             await asking
             assert passes(SECOND, OUTSIDE)
 
@@ -118,7 +118,7 @@ def test_the_next_pod_with_the_address_waits_until_it_is_open(monkeypatch: pytes
 def test_a_pod_with_a_new_sandbox_leaves_no_verdict_behind() -> None:
     async def test() -> None:
         async with isolated_web(IPV4) as (api, passes):
-            api.put(PODS, pod("web", SECOND))
+            api.store(PODS, pod("web", SECOND))
             await eventually(lambda: not passes(SECOND, OUTSIDE))
             assert passes(WEB, OUTSIDE)
 
@@ -139,7 +139,7 @@ def test_only_an_update_that_can_change_a_rule_starts_a_sync(monkeypatch: pytest
             requests, touch = [], Reconciler.touch
             monkeypatch.setattr(Reconciler, "touch", lambda self: (requests.append(self), touch(self)))
             for state in ("waiting", "running", "waiting"):
-                api.put(PODS, pod("web", WEB, state=state))
-            api.put(PODS, pod("web", WEB, app="other"))
+                api.store(PODS, pod("web", WEB, state=state))
+            api.store(PODS, pod("web", WEB, app="other"))
             await eventually(lambda: passes(WEB, OUTSIDE))
             assert len(requests) == 1

@@ -18,10 +18,10 @@ from kubeproxy.linklocal import LinkLocalFilter, interface_to
 from kubeproxy.policy import Pod, Role, awaits_isolation, compile_policies, role_of
 from kubeproxy.policy_agent import PolicyAgent
 from kubeproxy.trace import Packet, Tracer
-from tests.kubeclient.fakeapi import running
 from tests.kubeclient.loops import eventually, on_loop
 from tests.kubeproxy.fakenft import FakeNft
 from tests.kubeproxy.policies import app, policy
+from tests.support.fakeapi.api import running
 from tests.support.families import both_families, translated
 
 # It is in the name of a socket, which all tests of the machine share. Forks of one run get the same number.
@@ -107,9 +107,9 @@ def test_the_bridge_of_a_pod_is_that_of_its_route(address: str, interface: str) 
 async def agent(nft: FakeNft, *policies: Any, forbidden: bool = False) -> AsyncIterator[Any]:
     """Gives the API of an agent that has just been started."""
     async with running() as (api, client), asyncio.TaskGroup() as group:
-        api.put("/api/v1/nodes", {"metadata": {"name": NODE}, "spec": {"podCIDRs": [RANGE]}})
+        api.store("/api/v1/nodes", {"metadata": {"name": NODE}, "spec": {"podCIDRs": [RANGE]}})
         for each in policies:
-            api.put(POLICIES, each)
+            api.store(POLICIES, each)
         refusal = {"kind": "Status", "status": "Failure", "reason": "Forbidden", "code": 403}
         api.responses.extend([(403, {}, refusal)] * 100 * forbidden)
         link_local = LinkLocalFilter(lambda _: FakeNft())
@@ -126,11 +126,11 @@ def test_an_isolated_pod_waits_for_its_rules(monkeypatch: pytest.MonkeyPatch) ->
         nft = FakeNft()
         async with agent(nft, WEB_FOR_FRONT) as api, asyncio.TaskGroup() as group:
             asking = group.create_task(policygate.ask(NODE, new_pod("web")))
-            api.put(PODS, pod_object("web"))
+            api.store(PODS, pod_object("web"))
             await eventually(lambda: f"saddr {RANGE} jump from-unknown" in "".join(nft.transactions))
             await policygate.ask(NODE, new_pod("db"))  # the others are only delayed
             assert not asking.done()
-            api.put(PODS, pod_object("web", {"podIP": NEW}))
+            api.store(PODS, pod_object("web", {"podIP": NEW}))
             await asking
             assert f"to-pods {{ {NEW} : jump ingress-" in nft.transactions[-1]
             assert "jump from-unknown" not in nft.transactions[-1]
@@ -144,11 +144,11 @@ def test_a_peer_waits_for_its_rules_and_any_other_pod_does_not(monkeypatch: pyte
     async def test() -> None:
         nft = FakeNft()
         async with agent(nft, WEB_FOR_FRONT) as api, asyncio.TaskGroup() as group:
-            api.put(PODS, pod_object("web", {"podIP": KNOWN}))
+            api.store(PODS, pod_object("web", {"podIP": KNOWN}))
             asking = group.create_task(policygate.ask(NODE, new_pod("front")))
             await policygate.ask(NODE, new_pod("db"))
             assert not asking.done()
-            api.put(PODS, pod_object("front", {"podIP": NEW}))
+            api.store(PODS, pod_object("front", {"podIP": NEW}))
             await asking
             assert NEW in nft.transactions[-1]
 
@@ -165,9 +165,9 @@ def test_the_first_pod_of_a_node_is_closed_in_both_families_before_it_is_reporte
     async def test() -> None:
         async with running() as (api, client), asyncio.TaskGroup() as group:
             ranges = [translated(family, RANGE) for family in FAMILIES]
-            api.put("/api/v1/nodes", {"metadata": {"name": NODE}, "spec": {"podCIDRs": ranges}})
-            api.put(POLICIES, WEB_FOR_FRONT)
-            api.put(PODS, pod_object("web"))
+            api.store("/api/v1/nodes", {"metadata": {"name": NODE}, "spec": {"podCIDRs": ranges}})
+            api.store(POLICIES, WEB_FOR_FRONT)
+            api.store(PODS, pod_object("web"))
             enforcer = PolicyAgent(
                 client, NODE, nft=lambda name: tables[of_table(name)], link_local=LinkLocalFilter(FakeNft)
             )
@@ -190,7 +190,7 @@ def test_without_policies_nobody_listens() -> None:
         async with agent(FakeNft()) as api:
             await eventually(lambda: not listens())
             await policygate.ask(NODE, new_pod("web"))
-            api.put(POLICIES, WEB_FOR_FRONT)
+            api.store(POLICIES, WEB_FOR_FRONT)
             await eventually(listens)
 
     on_loop(test)

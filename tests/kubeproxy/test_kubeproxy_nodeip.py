@@ -14,7 +14,7 @@ from componentbase import virtualtime
 from kubeclient import reload
 from kubeproxy import app, nodeip, options
 from kubeproxy.config import PRIMARY, ConfigError
-from tests.kubeclient.fakeapi import running
+from tests.support.fakeapi.api import running
 
 
 def node(*addresses: tuple[str, str]) -> Any:
@@ -61,7 +61,7 @@ def test_node_ports_follow_the_primary_address(monkeypatch: pytest.MonkeyPatch, 
                 if address is None:
                     api.remove("/api/v1/nodes/n")
                 else:
-                    api.put("/api/v1/nodes", {"metadata": {"name": "n"}, **node(("InternalIP", address))})
+                    api.store("/api/v1/nodes", {"metadata": {"name": "n"}, **node(("InternalIP", address))})
                 await asyncio.sleep(5)
             proxy.cancel()
 

@@ -18,8 +18,8 @@ from kubeproxy.overlay import app
 from kubeproxy.overlay.app import Controller
 from kubeproxy.overlay.device import Device, DeviceError
 from kubeproxy.overlay.plan import Tables, changes, compute_tables, hardware_address
-from tests.controllers.memoryapi import MemoryApi
 from tests.kubeproxy.nodes import node
+from tests.support.fakeapi.api import FakeApi
 
 OWN = "10.240.0.20"
 PEER, PEER_HARDWARE = "10.240.0.21", "02:00:0a:f0:00:15"
@@ -122,7 +122,7 @@ def test_nodes_come_and_go(refusals: int, caplog: pytest.LogCaptureFixture) -> N
     """Also without nftables. That is reported once."""
 
     async def scenario() -> None:
-        api, kernel = MemoryApi(), Kernel(refusals)
+        api, kernel = FakeApi(), Kernel(refusals)
         api.put(NODES, node("a", OWN, "10.200.0.0/24"))
         api.put(NODES, node("b", PEER, "10.200.1.0/24"))
         async with RestClient(Target("http://api"), transport=api) as client, asyncio.TaskGroup() as group:
@@ -143,7 +143,7 @@ def test_the_cni_configuration_gets_the_range_of_its_node(tmp_path: Path) -> Non
     (template := tmp_path / "10-pods.conf").write_text('{"subnet": "$POD_CIDR"}')
 
     async def scenario() -> None:
-        api, kernel = MemoryApi(), Kernel(0)
+        api, kernel = FakeApi(), Kernel(0)
         api.put(NODES, node("a", OWN, "10.200.0.0/24"))
         api.put(NODES, node("b", PEER, "10.200.1.0/24"))
         async with RestClient(Target("http://api"), transport=api) as client, asyncio.TaskGroup() as group:

@@ -16,10 +16,10 @@ from kubeproxy.policy import TABLE, Pod, compile_policies, pod_of
 from kubeproxy.policy_agent import PolicyAgent
 from kubeproxy.rules import RuleSet
 from kubeproxy.trace import Packet, Tracer
-from tests.kubeclient.fakeapi import running
 from tests.kubeclient.loops import eventually, on_loop
 from tests.kubeproxy.fakenft import FakeNft
 from tests.kubeproxy.policies import app, policy
+from tests.support.fakeapi.api import running
 from tests.support.families import both_families, translated
 
 HERE = "node-a"
@@ -267,16 +267,16 @@ def test_policies_are_programmed_as_they_come(monkeypatch: pytest.MonkeyPatch) -
 
     async def test() -> None:
         async with running() as (api, client):
-            api.put("/api/v1/namespaces", {"metadata": {"name": "shop"}})
+            api.store("/api/v1/namespaces", {"metadata": {"name": "shop"}})
             for pod in (WEB, FRONT):
-                api.put(f"/api/v1/namespaces/{pod.namespace}/pods", pod_object(pod))
+                api.store(f"/api/v1/namespaces/{pod.namespace}/pods", pod_object(pod))
             nft = FakeNft(TABLE)
             async with asyncio.TaskGroup() as group:
                 agent = PolicyAgent(client, HERE, nft=lambda _: nft)
                 task = group.create_task(agent.run())
                 await eventually(lambda: len(nft.transactions) == 1)
                 assert "10.200.0.2" not in nft.transactions[0]
-                api.put(POLICIES, FROM_FRONT)
+                api.store(POLICIES, FROM_FRONT)
                 await eventually(lambda: len(nft.transactions) == 2)
                 assert "to-pods { 10.200.0.2 : jump ingress-" in nft.transactions[1]
                 assert "{ 10.200.1.4 }" in nft.transactions[1]

@@ -23,10 +23,10 @@ from kubeproxy import conntrack
 from kubeproxy.app import Healthz, Metrics
 from kubeproxy.compiler import Settings
 from kubeproxy.proxy import Proxy
-from tests.kubeclient.fakeapi import FakeApi, running
 from tests.kubeclient.loops import eventually, on_loop
 from tests.kubeproxy.fakenft import FakeNft
 from tests.kubeproxy.objects import endpoint, entry, service, slice_of
+from tests.support.fakeapi.api import FakeApi, running
 
 POLICIES: Any = SimpleNamespace(healthy=True)
 SERVICES = "/api/v1/namespaces/default/services"
@@ -51,8 +51,8 @@ def flows(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
 @contextlib.asynccontextmanager
 async def proxying(**options: Any) -> AsyncIterator[tuple[FakeApi, FakeNft, Proxy]]:
     async with running() as (api, client):
-        api.put(SERVICES, service())
-        api.put(SLICES, slice_of("web", endpoint("10.200.0.5")))
+        api.store(SERVICES, service())
+        api.store(SLICES, slice_of("web", endpoint("10.200.0.5")))
         factory = InformerFactory(client)
         nft: Any = FakeNft()
         settings = Settings(("10.200.0.0/16",))
@@ -71,7 +71,7 @@ def test_the_first_transaction_replaces_and_the_next_ones_change() -> None:
         async with proxying() as (api, nft, proxy):
             await eventually(lambda: nft.syncs == ["full"])
             assert "10.200.0.5 . 8080" in nft.transactions[0]
-            api.put(SLICES, slice_of("web", endpoint("10.200.0.5"), endpoint("10.200.1.6", "node-b")))
+            api.store(SLICES, slice_of("web", endpoint("10.200.0.5"), endpoint("10.200.1.6", "node-b")))
             await eventually(lambda: nft.syncs == ["full", "partial"])
             assert "10.200.1.6 . 8080" in nft.transactions[1]
             assert "10.200.0.5 . 8080" not in nft.transactions[1]
@@ -88,7 +88,7 @@ def test_what_changes_no_rule_sends_nothing_to_the_kernel() -> None:
             proxy.on_synced.append(synced.append)
             changed = service()
             changed["metadata"]["annotations"] = {"note": "x"}
-            api.put(SERVICES, changed)
+            api.store(SERVICES, changed)
             await eventually(lambda: bool(synced))
             assert len(nft.transactions) == 1
 
@@ -142,7 +142,7 @@ def test_packets_to_unallocated_cluster_ips_are_dropped() -> None:
             await eventually(lambda: proxy.healthy)
             proxy.follow_service_cidrs(proxy._factory.informer(SERVICECIDRS))
             ranges = {"metadata": {"name": "kubernetes"}, "spec": {"cidrs": ["10.32.0.0/24", "fd00::/112"]}}
-            api.put("/apis/networking.k8s.io/v1/servicecidrs", ranges)
+            api.store("/apis/networking.k8s.io/v1/servicecidrs", ranges)
             await eventually(lambda: "endpoints-check ip daddr 10.32.0.0/24 drop" in nft.transactions[-1])
 
     on_loop(test)
@@ -153,7 +153,7 @@ def test_a_burst_of_changes_is_one_transaction() -> None:
         async with proxying(min_sync_period=0.3) as (api, nft, _):
             await eventually(lambda: nft.syncs == ["full"])
             for n in range(10, 30):
-                api.put(SERVICES, service(f"s{n}", ip=f"10.32.0.{n + 1}"))
+                api.store(SERVICES, service(f"s{n}", ip=f"10.32.0.{n + 1}"))
             await eventually(lambda: len(nft.transactions) == 2)
             assert "10.32.0.30" in nft.transactions[1]
 
@@ -164,8 +164,10 @@ def test_stale_udp_flows_are_forgotten_after_the_rules_changed(flows: list[Any])
     async def test() -> None:
         async with proxying(sync_period=0.05) as (api, nft, _):
             ports = [{"name": "dns", "port": 53, "protocol": "UDP"}]
-            api.put(SERVICES, service("dns", ip="10.32.0.53", ports=ports))
-            api.put(SLICES, slice_of("dns", endpoint("10.200.0.9"), port=53, port_name="dns", protocol="UDP"))
+            api.store(SERVICES, service("dns", ip="10.32.0.53", ports=ports))
+            api.store(
+                SLICES, slice_of("dns", endpoint("10.200.0.9"), port=53, port_name="dns", protocol="UDP")
+            )
             await eventually(lambda: "10.200.0.9" in "".join(nft.transactions))
             flows.clear()
             api.remove(f"{SLICES}/dns-1")
@@ -231,7 +233,7 @@ def test_a_node_that_is_about_to_go_takes_no_new_connections() -> None:
         async with proxying() as (api, _, proxy):
             assert proxy.node_eligible
             taints = [{"key": "ToBeDeletedByClusterAutoscaler", "effect": "NoSchedule"}]
-            api.put("/api/v1/nodes", {"metadata": {"name": "node-a"}, "spec": {"taints": taints}})
+            api.store("/api/v1/nodes", {"metadata": {"name": "node-a"}, "spec": {"taints": taints}})
             await eventually(lambda: not proxy.node_eligible)
 
     on_loop(test)
@@ -243,11 +245,11 @@ def test_a_changed_zone_compiles_everything_anew() -> None:
             await eventually(lambda: nft.syncs == ["full"])
             near, far = endpoint("10.200.0.5"), endpoint("10.200.1.6", "node-b")
             near["hints"], far["hints"] = {"forZones": [{"name": "a"}]}, {"forZones": [{"name": "b"}]}
-            api.put(SLICES, slice_of("web", near, far))
+            api.store(SLICES, slice_of("web", near, far))
             await eventually(lambda: len(nft.transactions) == 2)
             assert "10.200.1.6 . 8080" in nft.transactions[1]
             labels = {"topology.kubernetes.io/zone": "a"}
-            api.put("/api/v1/nodes", {"metadata": {"name": "node-a", "labels": labels}})
+            api.store("/api/v1/nodes", {"metadata": {"name": "node-a", "labels": labels}})
             await eventually(lambda: len(nft.transactions) == 3)
             assert "delete element ip kube-proxy hairpin-connections" in nft.transactions[2]
 
@@ -302,7 +304,7 @@ def test_a_sync_is_logged_and_counted(caplog: pytest.LogCaptureFixture) -> None:
             for number, moment in enumerate((now, now, "2020-01-01T00:00:00Z", "soon"), 1):
                 changed = slice_of("web", endpoint(f"10.200.1.{number}"))
                 changed["metadata"]["annotations"] = {ANNOTATION: moment}
-                api.put(SLICES, changed)
+                api.store(SLICES, changed)
                 expected = [full + 1, partial + number, programmed + 1]
                 await eventually(lambda expected=expected: counts() == expected)
 
@@ -321,7 +323,7 @@ def test_level_3_logs_the_endpoints_of_a_changed_service(caplog: pytest.LogCaptu
 
     async def test() -> None:
         async with proxying() as (api, _, _):
-            api.put(SLICES, slice_of("web", endpoint("10.200.1.9")))
+            api.store(SLICES, slice_of("web", endpoint("10.200.1.9")))
             await eventually(lambda: "10.200.1.9:8080" in logged())
 
     on_loop(test)
@@ -334,9 +336,9 @@ def test_level_3_logs_the_endpoints_of_a_changed_service(caplog: pytest.LogCaptu
 def test_a_service_that_cannot_be_read_costs_no_other_its_rules(caplog: pytest.LogCaptureFixture) -> None:
     async def test() -> None:
         async with proxying() as (api, nft, _):
-            api.put(SERVICES, service("bad", loadBalancerSourceRanges=["10.1/16"]))
+            api.store(SERVICES, service("bad", loadBalancerSourceRanges=["10.1/16"]))
             await eventually(lambda: "Service has no rules" in caplog.messages)
-            api.put(SLICES, slice_of("web", endpoint("10.200.1.6")))
+            api.store(SLICES, slice_of("web", endpoint("10.200.1.6")))
             await eventually(lambda: "10.200.1.6 . 8080" in "".join(nft.transactions))
 
     on_loop(test)

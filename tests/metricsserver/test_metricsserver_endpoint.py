@@ -6,8 +6,8 @@ import asyncio
 
 from apimachinery.objects import Object
 from metricsserver.endpoint import Endpoint, leads_alike, owned, slice_of
-from tests.kubeclient.fakeapi import FakeApi, running
 from tests.kubeclient.loops import eventually, on_loop
+from tests.support.fakeapi.api import FakeApi, running
 from tests.support.fakeapi.server import Call
 
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/kube-system/endpointslices"
@@ -28,7 +28,7 @@ class Applying(FakeApi):
         found = self.objects.get(PATH, {}).get("endpoints", [])
         return [address for each in found for address in each["addresses"]]
 
-    def writes(self) -> int:
+    def patches(self) -> int:
         return sum(method == "PATCH" for method, _ in self.requests)
 
 
@@ -71,12 +71,12 @@ def test_what_a_leader_of_the_past_writes_does_not_stay() -> None:
     async def scenario() -> None:
         async with running(Applying()) as (api, client):
             assert isinstance(api, Applying)
-            api.put(SERVICES, SERVICE)
+            api.store(SERVICES, SERVICE)
             async with asyncio.TaskGroup() as group:
                 keeping = group.create_task(Endpoint(client, of("10.240.0.11")).keep())
                 await eventually(lambda: api.addresses() == ["10.240.0.11"])
                 await eventually(lambda: api.watchers == 2)
-                api.put(SLICES, FORMER)
+                api.store(SLICES, FORMER)
                 await eventually(lambda: api.addresses() == ["10.240.0.11"])
                 api.remove(PATH)
                 await eventually(lambda: api.addresses() == ["10.240.0.11"])
@@ -89,17 +89,17 @@ def test_a_slice_that_is_right_is_not_written_and_a_refusal_is_tried_again() -> 
     async def scenario() -> None:
         async with running(Applying()) as (api, client):
             assert isinstance(api, Applying)
-            api.put(SERVICES, SERVICE)
+            api.store(SERVICES, SERVICE)
             api.responses.append((503, {}, {"kind": "Status", "code": 503, "reason": "ServiceUnavailable"}))
             async with asyncio.TaskGroup() as group:
                 keeping = group.create_task(Endpoint(client, of("10.240.0.11")).keep())
                 await eventually(lambda: api.addresses() == ["10.240.0.11"] and api.watchers == 2)
-                written = api.writes()
+                written = api.patches()
                 api.objects[PATH]["metadata"]["annotations"] = {"seen": "yes"}
-                api.put(SLICES, api.objects[PATH])
-                api.put(SLICES, FORMER)
+                api.store(SLICES, api.objects[PATH])
+                api.store(SLICES, FORMER)
                 await eventually(lambda: api.addresses() == ["10.240.0.11"])
-                assert api.writes() == written + 1, "the annotation alone changes nothing"
+                assert api.patches() == written + 1, "the annotation alone changes nothing"
                 keeping.cancel()
 
     on_loop(scenario)

@@ -1,4 +1,8 @@
-"""A fake API for the scheduler's loop."""
+"""Scripted responses for the scheduler's loop.
+
+These tests put pods directly into the scheduler's cache, and check the bodies of its requests. So unlike
+`tests/support/fakeapi`, this has no objects.
+"""
 
 from __future__ import annotations
 

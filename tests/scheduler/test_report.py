@@ -16,9 +16,9 @@ from kubeclient.rest import RestClient
 from kubeclient.transport import Target
 from scheduler.podinfo import compile_pod
 from scheduler.report import Reporter
-from tests.controllers.memoryapi import MemoryApi
 from tests.kubeclient.scripted import Scripted, json
 from tests.scheduler.objects import pod
+from tests.support.fakeapi.api import FakeApi
 
 
 def test_events_have_action_controller_and_related_pod() -> None:
@@ -60,7 +60,7 @@ def test_events_have_action_controller_and_related_pod() -> None:
 
 @pytest.mark.parametrize("node_name", ["", "n1"])
 def test_a_late_refusal_is_written_only_on_a_pod_without_a_node(node_name: str) -> None:
-    api = MemoryApi()
+    api = FakeApi()
     seen = compile_pod(api.put(PODS, pod("p")))
     api.put(PODS, pod("p", labels={"changed": "since"}, node_name=node_name))
 

@@ -34,7 +34,7 @@ from componentbase import listening, tasks, tlsutil
 from componentbase.flags import Flags
 from componentbase.http.server import serve
 from pki.layout import ClusterNames, generate
-from tests.support.fakeapi.server import Server
+from tests.support.fakeapi.api import FakeApi
 from tests.support.polling import poll_async
 from tests.support.ports import free_port
 
@@ -333,7 +333,7 @@ def check(main: Callable[[list[str]], int], flags: Flags, place: Place, start: S
                 signal.raise_signal(signal.SIGTERM)
 
     def loop_with_api() -> asyncio.AbstractEventLoop:
-        api, loop = Server(), make_loop()
+        api, loop = FakeApi(), make_loop()
         for path, obj in start.objects.items():
             api.record(path, obj)
         serving = serve(api, sock=listening.listen("127.0.0.1", place.api_port), shutdown_grace=0)

@@ -20,13 +20,12 @@ from kubeclient import resources as r
 from kubeclient.http1.message import Request, Response
 from kubeclient.resources import CONFIGMAPS
 from kubeclient.rest import ConnectionFailed, RestClient, Target
-from tests.controllers.memoryapi import MemoryApi
-from tests.support.fakeapi.server import Server
+from tests.support.fakeapi.api import FakeApi
 
 SETTINGS = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings", "namespace": "shop"}}
 
 
-class LosingFirstResponse(Server):
+class LosingFirstResponse(FakeApi):
     has_lost = False
 
     async def send(self, request: Request) -> Response:
@@ -54,7 +53,7 @@ def test_an_object_whose_response_was_lost_is_ours(server_side: bool) -> None:
 @pytest.mark.parametrize("server_side", [False, True])
 def test_an_object_that_was_there_before_stays_as_it_is(server_side: bool) -> None:
     async def scenario() -> None:
-        api = Server()
+        api = FakeApi()
         async with RestClient(Target("http://api"), transport=api) as client:
             foreign = await client.create(CONFIGMAPS.untyped, SETTINGS)
             owned = Owned(client)
@@ -71,9 +70,9 @@ def manifest(resource: r.GVR, name: str, labels: Object | None = None, **parts: 
     return {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata, **parts}
 
 
-def with_owned(scenario: Callable[[MemoryApi, Owned], Awaitable[None]]) -> None:
+def with_owned(scenario: Callable[[FakeApi, Owned], Awaitable[None]]) -> None:
     async def main() -> None:
-        api = MemoryApi()
+        api = FakeApi()
         async with RestClient(Target("http://api"), transport=api) as client:
             await scenario(api, Owned(client, "run"))
 
@@ -82,7 +81,7 @@ def with_owned(scenario: Callable[[MemoryApi, Owned], Awaitable[None]]) -> None:
 
 @pytest.mark.parametrize("server_side", [False, True])
 def test_an_update_keeps_what_others_have_added_and_spares_a_successor(server_side: bool) -> None:
-    async def scenario(api: MemoryApi, owned: Owned) -> None:
+    async def scenario(api: FakeApi, owned: Owned) -> None:
         owned.server_side = server_side
         await owned.create(CONFIGMAPS, SETTINGS | {"data": {"size": "1"}})
         await owned.create(r.SECRETS, manifest(r.SECRETS, "settings"))
@@ -105,7 +104,7 @@ def test_an_update_keeps_what_others_have_added_and_spares_a_successor(server_si
 
 
 def test_a_second_creation_does_not_take_the_first_object_for_its_own() -> None:
-    async def scenario(api: MemoryApi, owned: Owned) -> None:
+    async def scenario(api: FakeApi, owned: Owned) -> None:
         first = await owned.create(CONFIGMAPS, SETTINGS)
         with pytest.raises(errors.StatusError, match="already exists"):
             await owned.create(CONFIGMAPS, SETTINGS)
@@ -121,7 +120,7 @@ def test_a_write_is_repeated_only_if_it_can_succeed(message: str, code: int, is_
     def refuse(method: str, path: str) -> None:
         raise errors.StatusError({"kind": "Status", "code": 500, "message": message})
 
-    async def scenario(api: MemoryApi, owned: Owned) -> None:
+    async def scenario(api: FakeApi, owned: Owned) -> None:
         api.before, owned.server_side = refuse, True
         with pytest.raises(errors.StatusError, match=message) as raised:
             await owned.create(CONFIGMAPS, SETTINGS)
@@ -140,7 +139,7 @@ def test_another_process_removes_all_from_the_notes_which_hold_no_data() -> None
     async def save(entry: Object) -> None:
         entries.append(orjson.loads(orjson.dumps(entry)))
 
-    async def scenario(api: MemoryApi, owned: Owned) -> None:
+    async def scenario(api: FakeApi, owned: Owned) -> None:
         owned.save = save
         api.before = lambda method, path: (
             method == "DELETE" or entries[-1]["uid"] == "" or pytest.fail("no note")
@@ -163,7 +162,7 @@ def test_another_process_removes_all_from_the_notes_which_hold_no_data() -> None
 
 @pytest.mark.parametrize(("volume", "left"), [("theirs", ["shop", "files"]), ("ours", [])])
 def test_a_claim_that_has_got_a_foreign_volume_stays_with_its_namespace(volume: str, left: list[str]) -> None:
-    async def scenario(api: MemoryApi, owned: Owned) -> None:
+    async def scenario(api: FakeApi, owned: Owned) -> None:
         owned.foreign_volumes.add("theirs")
         await owned.create(r.NAMESPACES, manifest(r.NAMESPACES, "shop"))
         await owned.create(CONFIGMAPS, SETTINGS | {"spec": {"volumeName": "theirs"}})
@@ -189,7 +188,7 @@ def test_a_deletion_that_somebody_else_has_won_is_no_error(code: int, is_error: 
     def refuse(method: str, path: str) -> None:
         raise refusals[code]
 
-    async def scenario(api: MemoryApi, owned: Owned) -> None:
+    async def scenario(api: FakeApi, owned: Owned) -> None:
         await owned.create(CONFIGMAPS, SETTINGS)
         api.before = refuse
         with pytest.raises(errors.StatusError) if is_error else contextlib.nullcontext():
@@ -199,7 +198,7 @@ def test_a_deletion_that_somebody_else_has_won_is_no_error(code: int, is_error: 
 
 
 def test_the_claims_of_a_stateful_set_that_the_run_could_not_create_stay() -> None:
-    async def scenario(api: MemoryApi, owned: Owned) -> None:
+    async def scenario(api: FakeApi, owned: Owned) -> None:
         database = manifest(
             r.STATEFULSETS, "db", spec={"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
         )

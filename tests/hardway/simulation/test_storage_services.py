@@ -19,8 +19,8 @@ from hardway.simulation.storage.driver import ATTACH, DETACH, Failure, Simulated
 from kubeclient import resources as r
 from kubeclient.manager.loops import run_controllers
 from kubeclient.rest import RestClient, Target
-from tests.controllers.memoryapi import MemoryApi
 from tests.hardway.simulation.csicalls import send
+from tests.support.fakeapi.api import FakeApi
 
 GIB = 1 << 30
 PLACE = {objects.ZONE_LABEL: "east", objects.NODE_LABEL: "a"}
@@ -190,7 +190,7 @@ def test_a_call_takes_effect_in_the_middle_of_its_time(driver, method, handle, t
 
 def with_sidecars(driver, scenario):
     async def main():
-        api = MemoryApi()
+        api = FakeApi()
         async with RestClient(Target("http://api"), transport=api) as client:
             await tasks.until_one_returns(
                 run_controllers(client, Options(), sidecars.builders(driver)), scenario(api, client)

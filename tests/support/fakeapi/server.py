@@ -17,6 +17,8 @@ from kubeclient.resources import GVR
 from tests.support.fakeapi.store import Selection, path_of
 from tests.support.fakeapi.verbs import Verbs
 
+VERBS = ["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"]
+
 
 class Call(NamedTuple):
     """A parsed request."""
@@ -68,6 +70,8 @@ class Server(Verbs):
             disconnected.add_done_callback(lambda _: sending.cancel())
 
     def _handle(self, call: Call) -> Object:
+        if call.method == "GET" and (document := self._discovery(call.path.rstrip("/"))):
+            return document
         gvr, namespace, name, subresource = self._route(call.path)
         is_missing = path_of(gvr, namespace, name) not in self.objects
         if call.method == "POST" or ("apply" in call.content_type and is_missing):
@@ -87,6 +91,28 @@ class Server(Verbs):
         for obj in self.select(selection).values():
             self._delete(gvr, namespace, o.name(obj), call.body)
         return {"kind": "Status", "status": "Success"}
+
+    def _discovery(self, path: str) -> Object | None:
+        match path.split("/"):
+            case ["", "api"]:
+                return {"kind": "APIVersions", "versions": ["v1"]}
+            case ["", "apis"]:
+                served = sorted({(group, version) for group, version, _ in self.kinds if group})
+                groups = [
+                    {"name": group, "versions": [{"version": name}], "preferredVersion": {"version": name}}
+                    for group, name in served
+                ]
+                return {"kind": "APIGroupList", "groups": groups}
+            case ["", "api", _] | ["", "apis", _, _]:
+                api_version = path.split("/", 2)[2]
+                kinds = [gvr for gvr in self.kinds.values() if gvr.api_version == api_version]
+                resources = [
+                    {"name": gvr.resource, "namespaced": gvr.namespaced, "kind": gvr.kind, "verbs": VERBS}
+                    for gvr in kinds
+                    if not gvr.kind.endswith("Review")
+                ]
+                return {"kind": "APIResourceList", "resources": resources} if kinds else None
+        return None
 
     def _route(self, path: str) -> tuple[GVR, str, str, str]:
         """The resource, namespace, name and subresource of a path. Raises UnknownPath."""

@@ -19,7 +19,7 @@ from hardway.chaos.scenarios.schema import Work
 from kubeclient import resources as r
 from kubeclient.rest import ConnectionFailed, RestClient, Target
 from tests.hardway.fakeetcd import Member, Store
-from tests.support.fakeapi.server import Server
+from tests.support.fakeapi.api import FakeApi
 
 MEMBERS = {"leader": "1>1", "follower": "2>1", "alone": "3>0", "lost": "down"}
 BOUND = json.dumps({"metadata": {"uid": "u"}, "spec": {"nodeName": "worker-0"}}).encode()
@@ -135,7 +135,7 @@ def test_a_swap_of_a_missing_key_creates_it():
 # -- Deployments ---------------------------------------------------------------------------------------------
 
 
-class Api(Server):
+class Api(FakeApi):
     is_down = False
 
     async def send(self, request):

@@ -23,9 +23,9 @@ from hardway.chaos.owned import Owned
 from hardway.chaos.real import cleanup, runfiles, session
 from hardway.chaos.running.maintenance.faults import CORDONED_BY
 from kubeclient import resources as r
-from tests.controllers.memoryapi import MemoryApi
 from tests.hardway.chaos import runs
 from tests.hardway.supervisors import NO_PROCESS, Supervisors
+from tests.support.fakeapi.api import FakeApi
 
 SETTINGS = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings", "namespace": "shop"}}
 SCHEDULER = "controller-0/scheduler"
@@ -48,7 +48,7 @@ def hosts(tmp_path, monkeypatch):
 
 @pytest.fixture
 def api(hosts):
-    made, loop, stop = MemoryApi(), asyncio.new_event_loop(), asyncio.Event()
+    made, loop, stop = FakeApi(), asyncio.new_event_loop(), asyncio.Event()
     listener = listening.listen("127.0.0.1", 0)
     config = {
         "clusters": [{"name": "c", "cluster": {"server": f"http://127.0.0.1:{listener.getsockname()[1]}"}}],

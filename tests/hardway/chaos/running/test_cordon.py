@@ -9,7 +9,7 @@ from componentbase import virtualtime
 from hardway.chaos.running.maintenance.faults import CORDONED_BY, set_cordon
 from kubeclient.resources import NODES
 from kubeclient.rest import RestClient, Target
-from tests.support.fakeapi.server import Server
+from tests.support.fakeapi.api import FakeApi
 
 
 @pytest.mark.parametrize(
@@ -18,7 +18,7 @@ from tests.support.fakeapi.server import Server
 )
 def test_after_a_drain_the_node_is_as_it_was(spec: dict[str, bool], annotations: dict[str, str]) -> None:
     async def scenario() -> None:
-        async with RestClient(Target("http://api"), transport=Server()) as client:
+        async with RestClient(Target("http://api"), transport=FakeApi()) as client:
             metadata = {"name": "w0", "annotations": annotations}
             await client.create(NODES.untyped, {"metadata": metadata, "spec": spec})
             await set_cordon(client, "run", "w0", cordoned=True)

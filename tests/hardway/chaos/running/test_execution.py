@@ -17,14 +17,14 @@ from hardway.chaos.scenarios.schema import Scenario, Work
 from hardway.chaos.targets import View
 from kubeclient import resources as r
 from kubeclient.rest import ConnectionFailed, RestClient, Target
-from tests.controllers.memoryapi import MemoryApi
 from tests.hardway.chaos.running.steps import step
+from tests.support.fakeapi.api import FakeApi
 
 WORK = Work(replicas=1, api_writers=1, pause=1.0, probe_interval=1.0)
 READY = {"conditions": [{"type": "Ready", "status": "True"}]}
 
 
-class Bed(MemoryApi):
+class Bed(FakeApi):
     """The API and the testbed. While a fault is in force, the parts in `breaks` do not work."""
 
     def __init__(self, *steps, expect=(), breaks=(), heals_after=0.0, work=WORK):
