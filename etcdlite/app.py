@@ -269,7 +269,6 @@ async def opened(given: flags.Values) -> AsyncIterator[EtcdServer]:
     try:
         _check(given)
         wal_dir = waldir.chosen(data_dir, given.wal_dir)
-        traces.setup(given)
         tls = tlsflags.read(given, data_dir)
         listen = _listen_config(given, tls)
         peer_client_tls = tls.peers.client_context() if tls.peers else None
@@ -341,7 +340,8 @@ def main(argv: Sequence[str]) -> int:
     try:
         given = read_flags(argv, os.environ)
         logoutputs.setup(given)
-    except (flags.FlagError, OSError) as error:
+        traces.setup(given)
+    except (flags.FlagError, OSError, ValueError) as error:
         print(f"etcdlite: {explain(error, (Exception,))}", file=sys.stderr)
         return 1
     faulthandler.enable()  # an unreadable page of the mapped database kills the process: print where
