@@ -58,10 +58,23 @@ def test_the_least_values(tmp_path: Path) -> None:
         ("--quota-backend-bytes=1000000", "quota_backend_bytes", 1_000_000),
         ("--corrupt-check-time=7s", "corrupt_check_time", 7),
         ("--experimental-corrupt-check-time=7s", "corrupt_check_time", 7),
+        ("--initial-cluster-token=mine", "cluster_token", "mine"),
+        ("--follower-rest=false", "follower_rest", False),
     ],
 )
-def test_flags_become_settings(flags: str, field: str, expected: int, tmp_path: Path) -> None:
+def test_flags_become_settings(flags: str, field: str, expected: object, tmp_path: Path) -> None:
     assert getattr(settings(flags, tmp_path), field) == expected
+
+
+@pytest.mark.parametrize(
+    "flag", ["--snapshot-catchup-entries=7", "--experimental-snapshot-catchup-entries=7"]
+)
+def test_flags_tune_the_consensus(flag: str, tmp_path: Path) -> None:
+    """No client can see their effect. The tests of `raft` and `consensus` check what the settings do."""
+    flags = (flag, "--snapshot-count=9", "--lease-reads=false", "--max-request-bytes=100000")
+    config = open_and_close(tmp_path, *flags).consensus.config
+    assert config.max_request_bytes == 100_000
+    assert (config.catch_up_entries, config.snapshot_count, config.lease_reads) == (7, 9, False)
 
 
 @pytest.mark.parametrize(("given", "seconds"), [(7, 7), (0, 300)])

@@ -1,0 +1,1 @@
+"""Each flag of the kubelet has its effect. See `tests/support/wholedaemon`."""
