@@ -1,4 +1,13 @@
-"""Plant small faults in the product, and list those that the quick and medium tests miss."""
+"""Plant small faults in the product, and list those that the quick and medium tests miss.
+
+For each missed fault, add a test, or delete code that has no effect. Use a new seed, because the tests may
+have been fitted to an earlier sample. Before a release, `--since COMMIT` mutates only the new lines.
+`--count 150 hardway deploy --tests tests/hardway tests/deploy` mutates only the tools.
+
+The sandbox needs user namespaces. It skips and reports the tests that need more, such as cgroups. Each mutant
+gets 30 s of tests, so one in a heavily used line can survive although a test would catch it. An interrupted
+run resumes. Remove `.pytest_cache/mutation` to start anew, as after a change of the tests' helpers.
+"""
 
 from __future__ import annotations
 
