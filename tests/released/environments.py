@@ -25,6 +25,7 @@ EARLY = RELEASES[: RELEASES.index("0e119518") + 1]
 DROPPED_LIBRARIES = re.compile(r"(?m)^(?:cel-expr-python|lightkube-models|pyroute2)==[^\\\n]+")
 # Importing them compiles the modules that the daemons use, which are a small share of all.
 LARGE_LIBRARIES = "cryptography.x509, fastapi, grpc.aio, httpx, jwt, numpy, prometheus_client, uvicorn, yaml"
+UNPACKED = re.compile(r"share/hardway/(?:debs|programs)/[\w-]+")
 KEEP_BYTECODE = ("env", "PYTHONDONTWRITEBYTECODE=")
 INPUTS = f"{ROOT} {sys.version} {Path(__file__).read_text()}"
 
@@ -46,7 +47,7 @@ def _build(commit: str, tree: Path) -> None:
     (packages,) = tree.glob(".venv/lib/python*/site-packages")
     (packages / "release.pth").write_text(f"{tree}\n")
     if "is_another_installation" in Version(tree, python).page("componentbase/installed.py"):
-        _lend_programs(tree / ".venv/bin")
+        _lend_programs(tree / ".venv")
     run([*KEEP_BYTECODE, python, str(tree / "hatch_build.py")], timeout=300)
 
 
@@ -75,10 +76,24 @@ def _point_to_busybox(tree: Path, busybox: Path) -> None:
         source.write_text(source.read_text().replace('"/bin/busybox"', repr(str(busybox))))
 
 
-def _lend_programs(folder: Path) -> None:
-    """Link today's unpacked programs into a release's environment: since 0.9.0, it uses only its own."""
-    ours = Path(sys.executable).parent
-    if (record := ours / installed.RECORD).exists():
-        shutil.copy(record, folder)
-        for name in record.read_text().split():
-            (folder / name).symlink_to(ours / name)
+def _lend_programs(environment: Path) -> None:
+    """Give a release today's unpacked programs, in its own environment.
+
+    Since 0.9.0 it uses no others, and since 0.10.0 its hosts see no others.
+    """
+    record = Path(sys.prefix, "bin", installed.RECORD)
+    if not record.exists():
+        return
+    shutil.copy(record, environment / "bin")
+    folders = set()
+    for name in record.read_text().split():
+        ours, lent = record.with_name(name), environment / "bin" / name
+        text = str(ours.readlink()) if ours.is_symlink() else ours.read_text()
+        folders.update(UNPACKED.findall(text))
+        text = text.replace(sys.prefix, str(environment))
+        if ours.is_symlink():
+            lent.symlink_to(text)
+        else:
+            lent.write_text(text)
+            lent.chmod(0o755)
+    run(["env", "-C", sys.prefix, "cp", "--archive", "--link", "--parents", *folders, str(environment)])
