@@ -17,8 +17,9 @@ from tests.machines.world import World, machines
 
 pytestmark = [
     pytest.mark.cluster,
+    pytest.mark.minutes(6),
     pytest.mark.timeout(1800),
-    pytest.mark.needs("root", "systemd", tree.SSHD, "ssh", "containerd"),
+    pytest.mark.needs("root", "systemd", tree.SSHD, "ssh", "containerd", "kubectl"),
 ]
 HOSTS = [host for host in TOPOLOGY["hosts"] if host["name"] != "worker-1"]
 ADDRESSES = {host["name"]: host["machine"].rpartition("@")[2] for host in HOSTS}
@@ -36,6 +37,22 @@ systemd-run --quiet --unit mine sleep infinity
 DOCKER = "systemctl enable --now --quiet containerd && ctr -n moby images import /root/basic.tar > /dev/null"
 CONTAINER = f"ctr -n moby run -d --null-io {standard.PAUSE_IMAGE} mine"
 NO_CONTAINER = "ctr -n moby tasks delete --force mine && ctr -n moby containers delete mine"
+# It writes its last words to the machine, when it gets its stop signal.
+POLITE = {
+    "name": "main",
+    "image": "busybox:1.35",
+    "command": [
+        "sh",
+        "-c",
+        "trap 'sleep 1; echo bye > /log/polite; exit' TERM; touch /ready; sleep 3600 & wait",
+    ],
+    "readinessProbe": {
+        "exec": {"command": ["test", "-e", "/ready"]},
+        "periodSeconds": 2,
+        "timeoutSeconds": 30,
+    },
+    "volumeMounts": [{"name": "log", "mountPath": "/log"}],
+}
 LOOK = """
 cd / && places='opt var/lib/etcd var/lib/kubelet var/lib/hardway etc/kubernetes etc/haproxy etc/hardway'
 places="$places etc/containerd etc/cni etc/logrotate.d etc/systemd/system"
@@ -74,6 +91,17 @@ class Site:
         assert done.returncode == code, done.stdout
         return done.stdout
 
+    def start_polite_pod(self) -> None:
+        spec = {"containers": [POLITE], "volumes": [{"name": "log", "hostPath": {"path": "/var/log"}}]}
+        file = self.folder / "pod.yaml"
+        file.write_text(
+            yaml.safe_dump({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "polite"}, "spec": spec})
+        )
+        kubectl = ["kubectl", f"--kubeconfig={self.folder}/state/pki/admin.kubeconfig"]
+        for words in (["create"], ["wait", "--for=condition=Ready", "--timeout=240s"]):
+            done = self.world.run(*kubectl, *words, f"--filename={file}")
+            assert done.returncode == 0, done.stdout
+
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
@@ -107,7 +135,7 @@ def test_a_refused_up_and_the_clean_after_it_change_nothing(site: Site) -> None:
 def test_clean_takes_back_an_up_that_did_not_end(site: Site) -> None:
     before = site.look()
     assert "does not work" in site.hardway("up", "--timeout", "0.1", code=1)
-    assert site.look() != before
+    site.on("controller-0", "test -e /etc/kubernetes/scheduler.kubeconfig")
     site.hardway("clean")
     assert sorted(site.look() ^ before) == []
 
@@ -118,10 +146,12 @@ def test_clean_takes_back_a_cluster_and_only_its_own(site: Site) -> None:
     assert "belongs to another cluster" in site.hardway("up", code=1, state="other")
     assert site.hardway("clean", state="other").count("skipped, because") == len(HOSTS)
     assert " passed, 0 failed" in site.hardway("smoke")
+    site.start_polite_pod()
     site.on("worker-0", CONTAINER)
     container = site.look("RUNNING")
     for command in ("down", "clean"):
         site.hardway(command)
         assert site.look("RUNNING") == container != set()
+        site.on("worker-0", "grep bye /var/log/polite")
     site.on("worker-0", f"{NO_CONTAINER}; ! pidof containerd-shim-runc-v2")
     assert sorted(site.look() ^ before) == []

@@ -22,6 +22,7 @@ from tests.support.polling import poll
 
 pytestmark = [
     pytest.mark.cluster,
+    pytest.mark.minutes(2),
     pytest.mark.timeout(900),
     pytest.mark.needs("root", "systemd", tree.SSHD, "ssh", "nft"),
 ]
