@@ -11,6 +11,7 @@ import gc
 import socket
 import subprocess
 import sys
+import sysconfig
 import threading
 import time
 from collections.abc import Callable
@@ -22,6 +23,7 @@ import pytest
 
 ROOT = f"{Path(__file__).resolve().parents[2]}/"
 NOT_PRODUCT = (f"{ROOT}tests/", f"{ROOT}bench/")
+STANDARD_LIBRARY = sysconfig.get_path("stdlib")  # that of the pinned Python is inside the checkout
 
 
 def _always(*_: Any, **__: Any) -> bool:
@@ -55,7 +57,7 @@ def _caller(frame: FrameType | None) -> str | None:
         # asyncio itself joins its threads when it closes a loop.
         if file.startswith(NOT_PRODUCT) or frame.f_code is asyncio.Runner.close.__code__:
             return None
-        if file.startswith(ROOT) and "/site-packages/" not in file:
+        if file.startswith(ROOT) and "/site-packages/" not in file and not file.startswith(STANDARD_LIBRARY):
             return f"{file.removeprefix(ROOT)}:{frame.f_lineno}"
         frame = frame.f_back
     return None
