@@ -23,10 +23,20 @@ from deploy.topology import TOPOLOGIES
 from tests.support.polling import poll
 from tests.support.ports import free_port
 
-# Where this run's API is reached; chosen anew, so that two runs on one machine do not meet.
-
+CONTROLLERS = ("controller-0", "controller-1", "controller-2")
 SMALL = ("controller-0", "worker-0", "worker-1", "balancer")
 ONE_CONTROLLER = (*SMALL, "worker-2")
+DAEMONS = (
+    "apiserver",
+    "cloudcontroller",
+    "controllers",
+    "kubelet",
+    "kubeproxy",
+    "metricsserver",
+    "scheduler",
+)
+DEBUG_LOGS = {"etcdlite": {"flags": {"log-level": "debug"}}} | {name: {"flags": {"v": 4}} for name in DAEMONS}
+"""The `units` of a topology in which every log call runs."""
 SELECTION = re.compile(
     r"(?<=[`\"' ]hardway)( --(name|topology|state) \S+)+(?= [a-z])|(?<=[` ]kubectl) --kubeconfig \S+"
 )
@@ -153,5 +163,9 @@ def run(
 
 
 def eventually(what: str, probe: Callable[[], object], timeout: float = 60, pause: float = 0.2) -> None:
-    """Wait until the probe is true. A failing assertion inside it means "not yet"."""
-    poll(probe, timeout, what=what, pause=pause, ignoring=(AssertionError, KeyError, IndexError, ValueError))
+    """Wait until the probe is true. A failing assertion inside it means "not yet".
+
+    A probe starts programs, which take CPU time from the cluster. So the pauses grow during a long wait.
+    """
+    not_yet = (AssertionError, KeyError, IndexError, ValueError)
+    poll(probe, timeout, what=what, pause=pause, longest_pause=3, ignoring=not_yet)

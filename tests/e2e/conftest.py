@@ -1,10 +1,10 @@
-"""The cluster of the end-to-end tests, made with the command that users type.
+"""The clusters of the end-to-end tests, made with the command that users type.
 
-The files of a fork share a cluster, in any order. A file that breaks it has `own_cluster`.
-`own_cluster(hosts=...)` gives it only some of the hosts, and those in `real_kubelets` run that program.
-Other keywords are fields of its topology.
+Most files share a cluster with others (groups.py). A file that breaks its cluster has `own_cluster`.
+Both marks take keywords: `hosts` selects some of the hosts, those in `real_kubelets` run that program, and
+the others are fields of the topology.
 
-If the shared cluster does not start, the run ends. After a failed test, the logs of the cluster are kept.
+If a shared cluster does not start, the run ends. After a failed test, the logs of the cluster are kept.
 """
 
 from __future__ import annotations
@@ -13,34 +13,24 @@ import contextlib
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from pathlib import Path
 
 import pytest
 import yaml
 
 from deploy.topology import TOPOLOGIES
+from tests.e2e import groups
 from tests.e2e.cluster import Cluster, CommandFailed
 from tests.support.needs import require
 from tests.support.ports import free_port
 
-DAEMONS = (
-    "apiserver",
-    "cloudcontroller",
-    "controllers",
-    "kubelet",
-    "kubeproxy",
-    "metricsserver",
-    "scheduler",
-)
-DEBUG = {"etcdlite": {"flags": {"log-level": "debug"}}} | {name: {"flags": {"v": 4}} for name in DAEMONS}
 LOGS = "hosts/*/var-log/*.log"
-SHARED_CLUSTERS = 3  # beside the one of the files with `core` tests
 SHOWN_LINES = 20  # of a failed `up`
 
 
 def _describe(
-    folder: Path, hosts: Collection[str], real_kubelets: Collection[str], fields: Mapping[str, object]
+    folder: Path, hosts: Collection[str] = (), real_kubelets: Collection[str] = (), **fields: object
 ) -> Cluster:
     """These hosts of the cluster, or all. Name, state and port are its own, so other clusters can run."""
     document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
@@ -48,7 +38,6 @@ def _describe(
     # In the cluster, where the clients of these tests are.
     document["network"]["loadBalancers"] = "10.240.1.0/27"
     document["localRegistry"] = free_port()
-    document["units"] = DEBUG
     document["hosts"] = [host for host in document["hosts"] if not hosts or host["name"] in hosts]
     for host in document["hosts"]:
         if host["name"] in real_kubelets:
@@ -110,36 +99,31 @@ class Clusters:
     def __init__(self, session: pytest.Session) -> None:
         self._session = session
         self._stack = contextlib.ExitStack()
-        self._cluster: Cluster | None = None
+        self._running: tuple[pytest.Mark, Cluster] | None = None
 
-    def current(
-        self, hosts: Collection[str] = (), real_kubelets: Collection[str] = (), **fields: object
-    ) -> Cluster:
-        if self._cluster is None:
+    def of(self, mark: pytest.Mark) -> Cluster:
+        """Return the cluster that a mark describes. One that runs for another mark is removed first."""
+        if self._running is None or self._running[0] != mark:
+            self.close()
             folder = self._stack.enter_context(tempfile.TemporaryDirectory(prefix="hardway-e2e-"))
-            made = _describe(Path(folder), hosts, real_kubelets, fields)
-            self._cluster = self._stack.enter_context(_running(made, self._session))
-        return self._cluster
+            made = _describe(Path(folder), **mark.kwargs)
+            self._running = mark, self._stack.enter_context(_running(made, self._session))
+        return self._running[1]
 
     def close(self) -> None:
-        self._cluster = None
+        self._running = None
         self._stack.close()
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Put the files that share a cluster into a few groups. Each group runs in one fork, with one cluster."""
-    items.sort(key=lambda item: item.get_closest_marker("own_cluster") is not None)
-    sharing = [
-        item
-        for item in items
-        if "_clusters" in item.fixturenames
-        and not any(map(item.get_closest_marker, ("own_cluster", "fork_group")))
-    ]
-    files = sorted({item.path for item in sharing if not item.get_closest_marker("core")})
-    with_core = {item.path for item in sharing if item.get_closest_marker("core")}
-    for item in sharing:
-        group = "core" if item.path in with_core else files.index(item.path) % SHARED_CLUSTERS
-        item.add_marker(pytest.mark.fork_group(f"e2e-{group}"))
+    """Put the files of each group together, so that their cluster starts only once, also without forks."""
+    names = {}
+    for item in items:
+        if "_clusters" in item.fixturenames and not item.get_closest_marker("own_cluster"):
+            if not item.get_closest_marker("fork_group"):
+                item.add_marker(groups.CORE)
+            names[item] = item.get_closest_marker("fork_group").args[0]
+    items.sort(key=lambda item: names.get(item, ""))
 
 
 @pytest.fixture(scope="session")
@@ -151,14 +135,13 @@ def _clusters(request: pytest.FixtureRequest) -> Iterator[Clusters]:
 @pytest.fixture(scope="module")
 def cluster(request: pytest.FixtureRequest, _clusters: Clusters) -> Iterator[Cluster]:
     require("containerd")
-    if (own := request.node.get_closest_marker("own_cluster")) is None:
-        try:
-            shared = _clusters.current()
-        except pytest.fail.Exception:  # each further file would wait for the same failure
-            request.session.shouldfail = "the shared cluster did not start, so no further test runs"
-            raise
-        yield shared
+    if own := request.node.get_closest_marker("own_cluster"):
+        with contextlib.closing(_clusters):
+            yield _clusters.of(own)
         return
-    _clusters.close()
-    with contextlib.closing(_clusters):
-        yield _clusters.current(**own.kwargs)
+    try:
+        shared = _clusters.of(request.node.get_closest_marker("fork_group", groups.CORE.mark))
+    except pytest.fail.Exception:  # each further file would wait for the same failure
+        request.session.shouldfail = "the shared cluster did not start, so no further test runs"
+        raise
+    yield shared

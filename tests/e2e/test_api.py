@@ -249,11 +249,11 @@ def test_schemas_are_published(cluster: Cluster) -> None:
 
 
 @pytest.mark.core
-def test_server_side_apply_conflicts_and_is_forced(cluster: Cluster, sample: Credentials) -> None:
+def test_server_side_apply_conflicts_and_is_forced(cluster: Cluster) -> None:
     config = {
         "apiVersion": "v1",
         "kind": "ConfigMap",
-        "metadata": {"name": "shared", "namespace": NAMESPACE},
+        "metadata": {"name": "shared"},
         "data": {"key": "mine"},
     }
     other = {**config, "data": {"key": "theirs"}}
@@ -266,10 +266,11 @@ def test_server_side_apply_conflicts_and_is_forced(cluster: Cluster, sample: Cre
     text = apply(other, "two", code=1)
     assert 'Apply failed with 1 conflict: conflict with "one": .data.key' in text
     apply(other, "two", "--force-conflicts")
-    assert cluster.get("configmap", "shared", "-n", NAMESPACE)["data"] == {"key": "theirs"}
+    assert cluster.get("configmap", "shared")["data"] == {"key": "theirs"}
     changed = {**config, "data": {"key": "again"}}
     text = cluster.kubectl("diff", "-f", "-", stdin=yaml.safe_dump(changed), code=1)
     assert "-  key: theirs" in text and "+  key: again" in text
+    cluster.kubectl("delete", "configmap", "shared")
 
 
 def test_get_watch_shows_changes_as_they_come(cluster: Cluster, sample: Credentials) -> None:

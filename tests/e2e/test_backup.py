@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.cluster import Cluster, eventually
+from tests.e2e.cluster import CONTROLLERS, Cluster, eventually
 
-pytestmark = pytest.mark.own_cluster
+pytestmark = pytest.mark.own_cluster(hosts=(*CONTROLLERS, "worker-0", "balancer"))
 
 CONTAINER = {
     "name": "c",

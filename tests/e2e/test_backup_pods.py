@@ -21,6 +21,7 @@ from tests.support import pushing
 from tests.support.ports import free_port
 from tests.support.sockets import short_folder
 
+pytestmark = pytest.mark.minutes(4)
 OUTSIDE = (
     "registry.example"  # a second name for the local registry, which the worker forgets before the backup
 )

@@ -17,7 +17,11 @@ from tests.e2e.cluster import eventually, run
 
 NAME = f"guest{os.getpid()}"
 FOLDER = "/srv"
-pytestmark = [pytest.mark.needs("root", "containerd", "ctr", "kubectl"), pytest.mark.timeout(1800)]
+pytestmark = [
+    pytest.mark.needs("root", "containerd", "ctr", "kubectl"),
+    pytest.mark.timeout(1800),
+    pytest.mark.minutes(2),
+]
 # The machine gets a /run of its own, so that this containerd is at its usual place, as Docker's would be.
 NEIGHBOURS = """
 mount -t tmpfs run /run && cd "$0" && mkdir -p project/images project/hosts disk home/.kube root/bin

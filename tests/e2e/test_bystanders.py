@@ -12,8 +12,10 @@ import pytest
 from tests.e2e.bystanders.declarations import SLICES, Run
 from tests.e2e.bystanders.observation import Observation, changed, is_steady, observe
 from tests.e2e.bystanders.scene import Scene, built
+from tests.support.seeds import sample
 
-pytestmark = [pytest.mark.needs("containerd", "helm"), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.needs("containerd", "helm"), pytest.mark.timeout(1800), pytest.mark.minutes(5)]
+*EARLIER_SLICES, LAST_SLICE = SLICES
 PATIENCE = 120.0  # seconds until the declared changes must have happened
 AFTERMATH = 3.0  # seconds for the kubelets to report a restart that the last command of a slice caused
 
@@ -63,7 +65,7 @@ class Witness:
             yield f"{culprit} changed {key}: {before.get(key)!r:.100} -> {self.seen.get(key)!r:.100}"
 
 
-@pytest.fixture(scope="module", params=["root", "user"])
+@pytest.fixture(scope="module", params=sample(["root", "user"], 1))
 def witness(request: pytest.FixtureRequest) -> Iterator[Witness]:
     with built(as_root=request.param == "root") as scene:
         seen = observe(scene)
@@ -75,7 +77,7 @@ def witness(request: pytest.FixtureRequest) -> Iterator[Witness]:
         yield Witness(scene, seen)
 
 
-@pytest.mark.parametrize("name", SLICES)
+@pytest.mark.parametrize("name", [*sample(EARLIER_SLICES, 3), LAST_SLICE])
 def test_commands_change_only_what_they_declare(witness: Witness, name: str) -> None:
     problems = [problem for run in SLICES[name] for problem in witness.watch(run)]
     problems += witness.aftermath()

@@ -1,6 +1,4 @@
-"""`hardway chaos`: scenarios on a running cluster, single faults, and an etcd with errors that the check must
-find.
-"""
+"""`hardway chaos`: single faults, interrupted runs, and an etcd with errors that the check must find."""
 
 from __future__ import annotations
 
@@ -22,11 +20,10 @@ from deploy.plan.state import State
 from hardway.chaos import active
 from hardway.chaos.cluster import Cluster as ChaosCluster
 from hardway.chaos.faults import disks
-from tests.e2e.cluster import Cluster, eventually, run
+from tests.e2e.cluster import CONTROLLERS, DEBUG_LOGS, Cluster, eventually, run
 from tests.support import pages
 
-pytestmark = pytest.mark.own_cluster
-CONTROLLERS = [f"controller-{number}" for number in range(3)]
+pytestmark = [pytest.mark.own_cluster(units=DEBUG_LOGS), pytest.mark.minutes(6)]
 STALE = """\
 name: stale
 title: The leader is cut off from the other members, not from clients
@@ -38,24 +35,6 @@ faults:
 
 def control(cluster: Cluster, host: str) -> Control:
     return Control(host, State("e2e", cluster.state).socket(host))
-
-
-def test_scenarios_lose_nothing(cluster: Cluster, tmp_path: Path) -> None:
-    report = tmp_path / "report.html"
-    text = cluster.hardway(
-        "chaos", "run", "members-killed", "power-loss", "--report", str(report), timeout=600
-    )
-    print(text)
-    assert "0 violations in 2 scenarios" in text
-    page = report.read_text()
-    assert "0 violations: everything held" in page
-    assert page.count("<svg") == 2
-
-
-@pytest.mark.parametrize("scenario", ["machine-asleep", "machine-starved"])
-def test_pods_outlast_a_machine_that_stalls(cluster: Cluster, tmp_path: Path, scenario: str) -> None:
-    text = cluster.hardway("chaos", "run", scenario, "--report", str(tmp_path / "report.html"), timeout=600)
-    assert "0 violations in 1 scenario" in text
 
 
 def test_power_loss_and_up(cluster: Cluster) -> None:
@@ -237,7 +216,7 @@ def test_a_cut_that_no_fault_explains_is_charged_to_the_test_bed(cluster: Cluste
 
 def test_the_commands_of_the_page(cluster: Cluster) -> None:
     run_one, by_hand, listing = pages.hardway_calls((ROOT / "docs/chaos.md").read_text())
-    assert "0 violations in 1 scenario" in cluster.hardway(*run_one, timeout=600)
+    assert list(run_one) == ["chaos", "run", "leader-killed"], "test_etcd_leader.py runs this command"
     assert "partition" in cluster.hardway(*by_hand)
     assert "leader-killed" in cluster.hardway(*listing)
 

@@ -8,16 +8,22 @@ import os
 import signal
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
 from apimachinery import objects as o
-from tests.e2e.cluster import Cluster, eventually, run
+from tests.e2e.cluster import ONE_CONTROLLER, Cluster, eventually, run
 from tests.hardway.application import flaws
 from tests.hardway.application.samples import CURED, RACES, SOUND, UNSOUND, Sample, findings_of, text_of
+from tests.support.seeds import sample
 
-pytestmark = [pytest.mark.own_cluster, pytest.mark.timeout(1200)]
+pytestmark = [
+    pytest.mark.own_cluster(hosts=ONE_CONTROLLER),
+    pytest.mark.timeout(1200),
+    pytest.mark.minutes(6),
+]
 
 
 def command(cluster: Cluster, folder: Path, manifests: str, *options: str) -> list[str]:
@@ -36,7 +42,7 @@ def cordoned(cluster: Cluster) -> set[str]:
     return {o.name(node) for node in cluster.get("nodes")["items"] if node["spec"].get("unschedulable")}
 
 
-def test_the_samples_get_their_verdicts(cluster: Cluster, tmp_path: Path) -> None:
+def the_samples_get_their_verdicts(cluster: Cluster, tmp_path: Path) -> None:
     before = inventory(cluster)
     text = run(command(cluster, tmp_path, text_of(SOUND | UNSOUND)), code=1, warnings=False, timeout=1100)
     print(text)
@@ -45,6 +51,40 @@ def test_the_samples_get_their_verdicts(cluster: Cluster, tmp_path: Path) -> Non
     assert findings_of(result) | races == {(reason, reason) for reason in UNSOUND}
     assert result["notJudged"] == []
     assert (inventory(cluster), cordoned(cluster)) == (before, set())
+
+
+def each_advised_change_cures_its_finding(cluster: Cluster, tmp_path: Path) -> None:
+    text = run(command(cluster, tmp_path, text_of(CURED)), warnings=False, timeout=1100)
+    (result,) = json.loads(text)["runs"]
+    assert [port["lost"] for port in result["services"]] == [0] * len(CURED)
+
+
+def data_gets_the_verdict_of_local_disks(cluster: Cluster, tmp_path: Path, is_upgrade: bool = False) -> None:
+    samples = flaws.DATA_UPGRADES if is_upgrade else flaws.DATA
+    (tmp_path / "old.yaml").write_text(samples.text(changed=False))
+    options = ["--from", str(tmp_path / "old.yaml")] if is_upgrade else []
+    before = inventory(cluster)
+    text = run(command(cluster, tmp_path, samples.text(), *options), code=1, warnings=False, timeout=1100)
+    print(text)
+    assert flaws.reasons_of(json.loads(text)["runs"][0]) == samples.expected
+    assert inventory(cluster) == before
+
+
+def upgraded_data_gets_its_verdict(cluster: Cluster, tmp_path: Path) -> None:
+    data_gets_the_verdict_of_local_disks(cluster, tmp_path, is_upgrade=True)
+
+
+RUNS = (
+    the_samples_get_their_verdicts,
+    each_advised_change_cures_its_finding,
+    data_gets_the_verdict_of_local_disks,
+    upgraded_data_gets_its_verdict,
+)
+
+
+@pytest.mark.parametrize("check", sample(RUNS, 1))
+def test_a_run(cluster: Cluster, tmp_path: Path, check: Callable[[Cluster, Path], None]) -> None:
+    check(cluster, tmp_path)
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
@@ -75,24 +115,6 @@ def test_what_exists_is_not_taken_over(cluster: Cluster, tmp_path: Path) -> None
     cluster.kubectl("create", "service", "clusterip", "web", "--tcp=80")
     before = inventory(cluster)
     assert "Service default/web: the object already exists" in run(line, code=2)
-    assert inventory(cluster) == before
-
-
-def test_each_advised_change_cures_its_finding(cluster: Cluster, tmp_path: Path) -> None:
-    text = run(command(cluster, tmp_path, text_of(CURED)), warnings=False, timeout=1100)
-    (result,) = json.loads(text)["runs"]
-    assert [port["lost"] for port in result["services"]] == [0] * len(CURED)
-
-
-@pytest.mark.parametrize("is_upgrade", [False, True], ids=["maintenance", "upgrade"])
-def test_data_gets_the_verdict_of_local_disks(cluster: Cluster, tmp_path: Path, is_upgrade: bool) -> None:
-    samples = flaws.DATA_UPGRADES if is_upgrade else flaws.DATA
-    (tmp_path / "old.yaml").write_text(samples.text(changed=False))
-    options = ["--from", str(tmp_path / "old.yaml")] if is_upgrade else []
-    before = inventory(cluster)
-    text = run(command(cluster, tmp_path, samples.text(), *options), code=1, warnings=False, timeout=1100)
-    print(text)
-    assert flaws.reasons_of(json.loads(text)["runs"][0]) == samples.expected
     assert inventory(cluster) == before
 
 

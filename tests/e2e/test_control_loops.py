@@ -23,10 +23,11 @@ from cryptography.x509.oid import NameOID
 
 from apimachinery import objects
 from apimachinery.objects import Object
-from tests.e2e import hollow
+from tests.e2e import groups, hollow
 from tests.e2e.cluster import Cluster, eventually, run
 from tests.e2e.space import Space, space
 
+pytestmark = groups.WORKLOADS
 NODE = "loops-0"
 LABEL = "e2e-loops"
 

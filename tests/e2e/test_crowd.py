@@ -15,6 +15,7 @@ from apimachinery.objects import Object
 from tests.e2e.cluster import Cluster, eventually
 
 pytestmark = [
+    pytest.mark.own_cluster,
     pytest.mark.needs("HARDWAY_LONG=1"),
     pytest.mark.timeout(3600),
 ]

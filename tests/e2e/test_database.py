@@ -16,7 +16,11 @@ from deploy.system import pinned
 from tests.e2e.cluster import Cluster, eventually
 from tests.programs import pins
 
-pytestmark = [pytest.mark.own_cluster, pytest.mark.needs("redis-cli")]
+pytestmark = [
+    pytest.mark.own_cluster(hosts=("controller-0", "worker-0", "balancer")),
+    pytest.mark.needs("redis-cli"),
+    pytest.mark.minutes(2),
+]
 
 DATABASE = """
 apiVersion: apps/v1

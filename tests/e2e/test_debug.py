@@ -19,15 +19,18 @@ from tests.e2e import workbench
 from tests.e2e.cluster import eventually
 from tests.e2e.workbench import PROMPT, Workbench
 from tests.support.ports import free_port
+from tests.support.seeds import sample
 
-pytestmark = [pytest.mark.own_cluster, pytest.mark.needs("containerd", "kubectl>=1.25")]
-HELD = 62.0  # seconds: longer than any lease, and than the API server's limit for a request
+pytestmark = [pytest.mark.needs("containerd", "kubectl>=1.25"), pytest.mark.minutes(6)]
+SHORT_HOLD = 17.0  # seconds: longer than a leader's lease
+LONG_HOLD = 62.0  # longer than the nodes' grace period, and than the API server's limit for a request
 # For each daemon: a file, a function on a pod's way, the pod there, and its name.
 PLACES = {
     "scheduler": ("scheduler/binding.py", "bind_pod", "pod", "pod.name"),
     "kubelet": ("kubelet/sync/executor.py", "create_sandbox", "pod", "pod['metadata']['name']"),
     "apiserver": ("apiserver/registry/registry.py", "create", "obj", "obj.get('metadata', {}).get('name')"),
 }
+HELD_LONG = sample(PLACES, 1)
 
 
 @pytest.fixture(scope="module")
@@ -43,7 +46,7 @@ def is_as_before(bench: Workbench) -> bool:
 
 
 @pytest.mark.parametrize("daemon", PLACES)
-def test_a_minute_at_a_breakpoint(bench: Workbench, daemon: str) -> None:
+def test_a_pod_waits_at_a_breakpoint(bench: Workbench, daemon: str) -> None:
     file, function, pod, its_name = PLACES[daemon]
     name = f"held-by-{daemon}"
     is_the_pod = f"{its_name} == {name!r} and 'busybox' in str({pod})"
@@ -56,7 +59,7 @@ def test_a_minute_at_a_breakpoint(bench: Workbench, daemon: str) -> None:
         eventually("the API", lambda: bench.cluster.kubectl("get", "--raw=/readyz"))
         creation = pool.submit(bench.create_pod, name)
         terminal.until(PROMPT)
-        time.sleep(HELD)
+        time.sleep(LONG_HOLD if daemon in HELD_LONG else SHORT_HOLD)
         terminal.type(f"p {pod}\n")
         terminal.until(f"(?s)'{name}'.*busybox:1.35.*{PROMPT}")
         terminal.type("continue\n")

@@ -6,8 +6,10 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
+from tests.e2e import groups
 from tests.e2e.cluster import Cluster
 
+pytestmark = groups.PODS
 NAMESPACE = "e2e-debug-node"
 Shell = Callable[[str], str]
 

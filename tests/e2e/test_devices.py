@@ -18,7 +18,11 @@ from tests.kubelet.deviceplugin import RESOURCE
 from tests.kubelet.dradriver import NAME
 
 OURS, REAL = "worker-0", "worker-1"
-pytestmark = [pytest.mark.own_cluster(hosts=SMALL, real_kubelets=[REAL]), pytest.mark.timeout(600)]
+pytestmark = [
+    pytest.mark.own_cluster(hosts=SMALL, real_kubelets=[REAL]),
+    pytest.mark.timeout(600),
+    pytest.mark.minutes(2),
+]
 
 TEMPLATE = {
     "apiVersion": "resource.k8s.io/v1",

@@ -1,13 +1,12 @@
-"""Real requests judge `trace`, `why` and `status`, on one cluster that is broken and repaired sixty times.
+"""Real requests judge `trace`, `why` and `status`, on one cluster that is broken and repaired in turn.
 
 The requests are those of wget in a pod, and of kubectl. They share no code with the commands.
-`HARDWAY_DIAGNOSIS_SEED` chooses another order of the states, and other workers for them.
+The run's seed chooses the states, their order, and the workers for them.
 """
 
 from __future__ import annotations
 
 import contextlib
-import os
 import random
 import re
 import shlex
@@ -31,9 +30,10 @@ from hardway.probes.snapshot import SETTLING
 from tests.e2e.brokenstates import PROXY_CONFIG, RESTART_PROXY, STATES, Broken, Steps
 from tests.e2e.cluster import SMALL, Cluster, CommandFailed, eventually
 from tests.e2e.manifests import manifest
+from tests.support import seeds
 
 pytestmark = [
-    pytest.mark.timeout(900),
+    pytest.mark.minutes(4),
     pytest.mark.needs("root", "kubectl", "nft", "iptables", "kube-proxy"),
     pytest.mark.own_cluster(
         hosts=SMALL,
@@ -42,7 +42,8 @@ pytestmark = [
         units={"cloudcontroller": {"flags": {"route-reconciliation-period": "1h"}}},
     ),
 ]
-SEED = int(os.environ.get("HARDWAY_DIAGNOSIS_SEED", "1"))
+SEED = seeds.seed()
+CHOSEN = seeds.sample(sorted(STATES), 7)
 WORKERS = ("worker-0", "worker-1")
 # It needs neither the API nor the runtime, which may be the broken part. Any status of HTTP is a response.
 WGET = """
@@ -187,7 +188,7 @@ def _contradictions(
         yield "a certificate is taken for a lost quorum"
 
 
-@pytest.mark.parametrize("name", random.Random(SEED).sample(sorted(STATES), len(STATES)))
+@pytest.mark.parametrize("name", random.Random(SEED).sample(CHOSEN, len(CHOSEN)))
 def test_a_broken_state(cluster: Cluster, ranges: dict[str, str], name: str, tmp_path: Path) -> None:
     state, (first, second) = STATES[name], random.Random(f"{SEED} {name}").sample(WORKERS, 2)
     values = {"A": first, "B": second, "PODS_A": ranges[first], "PODS_B": ranges[second]}
@@ -227,7 +228,7 @@ def test_a_busy_cluster_has_no_problem(cluster: Cluster, ranges: dict[str, str])
         "create", "deployment", "busy", "--image=busybox:1.35", "--replicas=4", "--", "sleep", "999"
     )
     cluster.kubectl("expose", "deployment", "busy", "--port=80")
-    for round_ in range(8):
+    for round_ in range(8 if seeds.IS_LONG else 4):
         labels = {"role": "vault" if round_ % 2 else "web", "round": str(round_)}
         template = {"metadata": {"labels": labels}, "spec": {"terminationGracePeriodSeconds": 0}}
         cluster.kubectl("patch", "deployment", "busy", "-p", yaml.safe_dump({"spec": {"template": template}}))

@@ -25,16 +25,17 @@ from deploy.images.oci import Entry, Image, write_archive
 from pki.ca import Authority, certificate_pem, key_pem, load_certificate, load_key
 from pki.clock import utc_now
 from pki.profile import Profile
-from tests.e2e.cluster import Cluster, eventually
+from tests.e2e.cluster import ONE_CONTROLLER, Cluster, eventually
 from tests.e2e.manifests import manifest, pod_spec
 from tests.e2e.space import Space, space
 
-pytestmark = [pytest.mark.own_cluster]
+pytestmark = [pytest.mark.own_cluster(hosts=ONE_CONTROLLER), pytest.mark.minutes(4)]
 SILENT, ASKING, SMALL = "worker-0", "worker-1", "worker-2"
 CONFIG, KUBECONFIG = "/etc/kubernetes/kubelet-config.yaml", "/etc/kubernetes/kubelet.kubeconfig"
 FREE = 96  # MiB that are free on the small disk
 THRESHOLD = 40
 PKI, PIDFILE, NEWCOMER = "/var/lib/kubelet/pki", "/run/asking.pid", "e2e:newcomer"
+UNREACHABLE = "node.kubernetes.io/unreachable"
 JUNK = "example.test/junk:1"
 
 
@@ -91,8 +92,9 @@ def with_user(kubeconfig: str, pair: tuple[bytes, bytes]) -> str:
 def silenced(here: Space) -> Iterator[str]:
     """Give a node a kubeconfig with an expired certificate. Yields the original kubeconfig."""
     before = here.cluster.on_host(SILENT, "cat", KUBECONFIG)
-    here.apply(pod("stays", SILENT))
-    here.wait("condition=Ready", "pod/stays")
+    briefly = {"key": UNREACHABLE, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 1}
+    here.apply(pod("stays", SILENT), pod("leaves", SILENT, tolerations=[briefly]))
+    here.wait("condition=Ready", "pod/stays", "pod/leaves")
     put(here.cluster, SILENT, KUBECONFIG, with_user(before, worthless(here.cluster, SILENT)))
     yield before
     put(here.cluster, SILENT, KUBECONFIG, before)
@@ -315,6 +317,9 @@ def test_a_node_whose_certificate_has_expired_is_unknown_until_it_is_replaced(
         "logs", SILENT, "kubelet", "-n", "500"
     )
     eventually("event", lambda: "NodeNotReady" in node_reasons(cluster, SILENT), 60)
+    eventually("the eviction", lambda: "TaintManagerEviction" in here.reasons("leaves"), 90)
+    taints = cluster.get("node", SILENT)["spec"]["taints"]
+    assert {each["effect"] for each in taints if each["key"] == UNREACHABLE} == {"NoSchedule", "NoExecute"}
     put(cluster, SILENT, KUBECONFIG, silenced)
     eventually("it is back", lambda: condition(cluster, SILENT, "Ready")["status"] == "True", 90)
     eventually("no taints", lambda: not cluster.get("node", SILENT)["spec"].get("taints"), 60)

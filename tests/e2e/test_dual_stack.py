@@ -10,7 +10,11 @@ import yaml
 from tests.e2e.cluster import SMALL, Cluster, eventually
 
 NO_ADDONS = {"storage": False, "metrics": False, "ingress": False, "webui": False}
-pytestmark = [pytest.mark.own_cluster(hosts=SMALL, addons=NO_ADDONS), pytest.mark.needs("ipv6", "ip6tables")]
+pytestmark = [
+    pytest.mark.own_cluster(hosts=SMALL, addons=NO_ADDONS),
+    pytest.mark.needs("ipv6", "ip6tables"),
+    pytest.mark.minutes(3),
+]
 HOST_PORT = 8081
 
 

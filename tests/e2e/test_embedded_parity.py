@@ -7,10 +7,11 @@ import pytest
 from tests.e2e import parity
 from tests.e2e.cluster import SMALL, Cluster
 from tests.real.parity import tables
+from tests.support.seeds import sample
 
-pytestmark = pytest.mark.own_cluster(hosts=SMALL, runtime="embedded")
+pytestmark = [pytest.mark.own_cluster(hosts=SMALL, runtime="embedded"), pytest.mark.minutes(3)]
 
-SCENARIOS = tables.on_embedded(tables.scenarios())
+SCENARIOS = sample(tables.on_embedded(tables.scenarios()), 16)
 
 
 @pytest.mark.parametrize("table", parity.tables_of(SCENARIOS))

@@ -20,13 +20,14 @@ from apimachinery.objects import Object
 from ociimage.substitutes import own_name
 from tests.e2e.cluster import SMALL, Cluster, eventually
 from tests.programs.identity import assert_real_kubelet
+from tests.support.seeds import sample
 
 OURS, REAL = NODES = ("worker-0", "worker-1")
 NO_ADDONS = dict.fromkeys(("dns", "metrics", "ingress", "webui"), False)
 pytestmark = [
     pytest.mark.own_cluster(hosts=SMALL, real_kubelets=[REAL], addons=NO_ADDONS),
     pytest.mark.needs("root", "/dev/loop-control", "kubelet"),
-    pytest.mark.timeout(900),
+    pytest.mark.minutes(4),
 ]
 
 CONFIG = "/etc/kubernetes/kubelet-config.yaml"
@@ -295,7 +296,7 @@ SCENARIOS = {
 }
 
 
-@pytest.mark.parametrize("name", SCENARIOS)
+@pytest.mark.parametrize("name", sample(SCENARIOS, 1))
 def test_the_order_of_evictions(workers: Cluster, name: str) -> None:
     resource, pressure, pods = SCENARIOS[name]
     start(workers, pods)

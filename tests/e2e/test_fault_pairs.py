@@ -1,8 +1,9 @@
-"""Every pair of faults on one target is refused, or leaves a healthy cluster with all acknowledged writes."""
+"""A pair of faults on one target is refused, or leaves a healthy cluster with all acknowledged writes."""
 
 from __future__ import annotations
 
 import contextlib
+import itertools
 import secrets
 from typing import Any
 
@@ -15,14 +16,15 @@ from hardway.chaos.cluster import Cluster as ChaosCluster
 from hardway.chaos.faults import daemons, disks, members
 from hardway.chaos.faults.fault import FaultError
 from hardway.chaos.faults.linux import network
-from tests.e2e.cluster import Cluster, eventually
+from tests.e2e.cluster import CONTROLLERS, Cluster, eventually
+from tests.support.seeds import sample
 
-CONTROLLERS = ("controller-0", "controller-1", "controller-2")
-pytestmark = pytest.mark.own_cluster(hosts=(*CONTROLLERS, "worker-0", "balancer"))
+pytestmark = [pytest.mark.own_cluster(hosts=(*CONTROLLERS, "worker-0", "balancer")), pytest.mark.minutes(2)]
 TARGET, WITNESS = "controller-1", "controller-0"
 # The default quota would make a restart take minutes, and an etcd member connects only to its peers.
 PARAMETERS: dict[str, dict[str, Any]] = {"starve": {"percent": 150}, "stall": {"port": 2380}}
 LONG = 3600
+PAIRS = sample(itertools.product(FAULTS, FAULTS), 10)
 
 
 def inject(chaos: ChaosCluster, fault: str, host: str) -> active.Handle:
@@ -68,7 +70,7 @@ def check_healthy(chaos: ChaosCluster, writes: Writes, host: str) -> None:
     assert " tbf " not in network.run_inside(chaos.network(host), "tc", "qdisc", "show")
 
 
-@pytest.mark.parametrize("first", FAULTS)
+@pytest.mark.parametrize("first", dict.fromkeys(first for first, _ in PAIRS))
 def test_a_second_fault_is_refused_or_harmless(cluster: Cluster, first: str) -> None:
     """The older fault is undone first, so it ends while the other one is still active."""
     chaos = ChaosCluster.open(state=cluster.state, topology=cluster.topology)
@@ -76,7 +78,7 @@ def test_a_second_fault_is_refused_or_harmless(cluster: Cluster, first: str) -> 
     refused, older = [], None
     eventually("etcd acknowledges a write", lambda: writes.write(TARGET), 120)
     try:
-        for second in FAULTS:
+        for second in (later for earlier, later in PAIRS if earlier == first):
             older = older or inject(chaos, first, host)
             try:
                 newer = inject(chaos, second, host)

@@ -14,7 +14,10 @@ from tests.e2e.manifests import manifest, pod_spec
 from tests.e2e.space import Space, space
 from tests.support.ports import free_port
 
-pytestmark = [pytest.mark.own_cluster(hosts=SMALL, name="e2e-ports", network={"loadBalancers": "auto"})]
+pytestmark = [
+    pytest.mark.own_cluster(hosts=SMALL, name="e2e-ports", network={"loadBalancers": "auto"}),
+    pytest.mark.minutes(2),
+]
 ROUTER = "10.240.0.1"
 TELL_THE_CLIENT = r"""
 mkdir -p /var/www/cgi-bin

@@ -28,12 +28,12 @@ from cryptography.x509.oid import NameOID
 from deploy.access.control import Control, Refused
 from deploy.plan.state import State
 from tests.e2e import hollow
-from tests.e2e.cluster import Cluster, eventually
+from tests.e2e.cluster import CONTROLLERS, Cluster, eventually
 from tests.e2e.manifests import manifest
 from tests.e2e.space import Space, space
 from tests.support.polling import poll
 
-pytestmark = [pytest.mark.own_cluster]
+pytestmark = [pytest.mark.own_cluster(hosts=(*CONTROLLERS, "worker-0", "balancer")), pytest.mark.minutes(2)]
 PODS, MORE, JOBS = 120, 150, 10
 SPARE = [f"spare-{number}" for number in range(2)]
 ZONE, DARK, LAST = "topology.kubernetes.io/zone", [f"dark-{number}" for number in range(3)], "dark-last"

@@ -15,9 +15,12 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
+from tests.e2e import groups
 from tests.e2e.cluster import Cluster, eventually, run
 from tests.e2e.manifests import manifest, pod_spec, workload
 from tests.e2e.space import Space, space
+
+pytestmark = groups.WORKLOADS
 
 
 @pytest.fixture(scope="module")
@@ -30,7 +33,7 @@ def here(cluster: Cluster) -> Iterator[Space]:
 
 
 @pytest.mark.parametrize("how", ["background", "foreground"])
-@pytest.mark.core
+@pytest.mark.ci
 def test_what_an_owner_made_goes_with_it(here: Space, how: str) -> None:
     here.apply(workload("Deployment", how, replicas=2))
     here.rolled_out(f"deployment/{how}")
@@ -40,7 +43,7 @@ def test_what_an_owner_made_goes_with_it(here: Space, how: str) -> None:
     eventually("nothing left", lambda: here.items("replicasets,pods", "-l", f"app={how}") == [])
 
 
-@pytest.mark.core
+@pytest.mark.ci
 def test_a_namespace_goes_with_everything_in_it(cluster: Cluster) -> None:
     with space(cluster, "doomed") as made:
         made.apply(workload("Deployment", "web", replicas=2), workload("StatefulSet", "db", serviceName="db"))
@@ -98,7 +101,7 @@ def nobody(cluster: Cluster) -> list[str]:
 # -- certificates and roles ----------------------------------------------------------------------------------
 
 
-@pytest.mark.core
+@pytest.mark.ci
 def test_a_certificate_is_asked_for_approved_signed_and_used(here: Space, tmp_path: Path) -> None:
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "jane")])
@@ -210,37 +213,6 @@ def test_draining_waits_for_the_budget(here: Space) -> None:
     finally:
         here.cluster.kubectl("uncordon", node)
     here.kubectl("delete", "deployment,pdb", "calm")
-
-
-def test_pods_leave_a_node_that_falls_silent(here: Space) -> None:
-    """A node is Unknown after 50 s without a heartbeat, as with the real manager's defaults."""
-    unreachable = {
-        "key": "node.kubernetes.io/unreachable",
-        "operator": "Exists",
-        "effect": "NoExecute",
-        "tolerationSeconds": 1,
-    }
-    here.apply(workload("Deployment", "mover", pod={"tolerations": [unreachable]}, replicas=1))
-    here.rolled_out("deployment/mover")
-    [pod] = here.living("mover")
-    node = pod["spec"]["nodeName"]
-    here.cluster.hardway("stop", node, "kubelet")
-    try:
-        here.cluster.kubectl("wait", "--for=condition=Ready=Unknown", f"node/{node}", "--timeout=120s")
-        eventually("another pod elsewhere", lambda: moved(here, node), timeout=90)
-        taints = here.cluster.get("node", node)["spec"]["taints"]
-        assert {t["effect"] for t in taints if t["key"] == unreachable["key"]} == {"NoSchedule", "NoExecute"}
-        assert "TaintManagerEviction" in here.reasons(pod["metadata"]["name"])
-    finally:
-        here.cluster.hardway("start", node, "kubelet")
-    here.cluster.kubectl("wait", "--for=condition=Ready", f"node/{node}", "--timeout=90s")
-    eventually("no taints", lambda: not here.cluster.get("node", node)["spec"].get("taints"))
-    here.kubectl("delete", "deployment", "mover")
-
-
-def moved(here: Space, node: str) -> bool:
-    pods = here.living("mover")
-    return any(p["spec"]["nodeName"] != node and p["status"]["phase"] == "Running" for p in pods)
 
 
 def test_an_ephemeral_volume_lives_as_long_as_its_pod(here: Space) -> None:

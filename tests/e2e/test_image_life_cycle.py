@@ -22,6 +22,7 @@ from tests.e2e.ownimages import WORKER, image_names
 from tests.support import pushing
 from tests.support.sockets import short_folder
 
+pytestmark = pytest.mark.minutes(4)
 NAME = "docker.io/library/rebuilt:dev"
 SIZE = 4 << 20
 LOADS = 6

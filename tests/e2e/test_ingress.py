@@ -21,7 +21,7 @@ from tests.e2e.cluster import Cluster, eventually, run, small_topology
 from tests.ingress import make
 from tests.ingress.access import USERS
 
-pytestmark = [pytest.mark.own_cluster, pytest.mark.needs("containerd", "curl")]
+pytestmark = [pytest.mark.needs("containerd", "curl"), pytest.mark.minutes(3)]
 
 HOST = "shop.localhost"
 SYSTEM = ("-n", "kube-system")

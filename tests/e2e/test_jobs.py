@@ -11,9 +11,12 @@ from collections.abc import Iterator
 import pytest
 
 from apimachinery.objects import Object
+from tests.e2e import groups
 from tests.e2e.cluster import Cluster
 from tests.e2e.manifests import job, manifest, pod_spec
 from tests.e2e.space import Space, space
+
+pytestmark = groups.WORKLOADS
 
 
 @pytest.fixture(scope="module")
@@ -26,7 +29,7 @@ def condition(found: Object, kind: str) -> Object:
     return next(c for c in found["status"]["conditions"] if c["type"] == kind)
 
 
-@pytest.mark.core
+@pytest.mark.ci
 def test_an_indexed_job_gives_every_pod_its_index(here: Space) -> None:
     here.apply(
         job(

@@ -17,6 +17,7 @@ import yaml
 from tests.deploy import archives
 from tests.support.ports import free_port
 
+pytestmark = pytest.mark.minutes(3)
 NAME = f"test-{os.getpid()}.".ljust(49, "n")  # as long as a name can be
 NODE = f"{NAME}-control-plane"
 BIN = Path(sys.executable).parent

@@ -21,7 +21,7 @@ from tests.support import skopeo
 from tests.support.polling import poll
 from tests.support.ports import free_port
 
-pytestmark = pytest.mark.needs("skopeo")
+pytestmark = [pytest.mark.needs("skopeo"), pytest.mark.minutes(2)]
 NAME = f"companions-{os.getpid()}"
 NODE = f"{NAME}-control-plane"
 ON_NODE = f"hardway --name kind-{NAME} exec {NODE} --"

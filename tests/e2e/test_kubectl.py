@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Iterator
 
 import pytest
 
+from tests.e2e import groups
 from tests.e2e.cluster import Cluster, eventually
 from tests.e2e.space import Space, space
 
+pytestmark = groups.WORKLOADS
 MANIFEST = """
 apiVersion: apps/v1
 kind: Deployment
@@ -40,13 +43,26 @@ spec:
 """
 
 
-@pytest.fixture
-def shop(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[Space]:
-    with space(cluster, request.node.name.replace("_", "-")) as made:
+@contextlib.contextmanager
+def deployed(cluster: Cluster, namespace: str) -> Iterator[Space]:
+    with space(cluster, namespace) as made:
         text = made.kubectl("apply", "-f", "-", stdin=MANIFEST)
         assert "deployment.apps/shop created" in text
         assert "service/shop created" in text
         made.rolled_out("deployment/shop")
+        yield made
+
+
+@pytest.fixture(scope="module")
+def shop(cluster: Cluster) -> Iterator[Space]:
+    """For the tests that leave the Deployment as it is."""
+    with deployed(cluster, "shop") as made:
+        yield made
+
+
+@pytest.fixture
+def own_shop(cluster: Cluster) -> Iterator[Space]:
+    with deployed(cluster, "own-shop") as made:
         yield made
 
 
@@ -82,7 +98,7 @@ def test_describe(shop: Space) -> None:
     assert "Ready" in shop.kubectl("describe", "node", "worker-0")
 
 
-@pytest.mark.core
+@pytest.mark.ci
 def test_logs_and_exec(shop: Space) -> None:
     assert "open\n" in shop.kubectl("logs", "deployment/shop")
     pod = shop.get("pods", "-l", "app=shop")["items"][0]["metadata"]["name"]
@@ -93,20 +109,20 @@ def test_logs_and_exec(shop: Space) -> None:
     shop.kubectl("exec", pod, "--", "sh", "-c", "exit 7", code=7)
 
 
-def test_set_image_and_undo(shop: Space) -> None:
-    before = revision(shop)
-    shop.kubectl("set", "image", "deployment/shop", "shop=busybox:latest")
-    shop.kubectl("rollout", "status", "deployment/shop", "--timeout=90s")
-    images = {pod["spec"]["containers"][0]["image"] for pod in running(shop)}
+def test_set_image_and_undo(own_shop: Space) -> None:
+    before = revision(own_shop)
+    own_shop.kubectl("set", "image", "deployment/shop", "shop=busybox:latest")
+    own_shop.kubectl("rollout", "status", "deployment/shop", "--timeout=90s")
+    images = {pod["spec"]["containers"][0]["image"] for pod in running(own_shop)}
     assert images == {"busybox:latest"}
-    assert int(revision(shop)) == int(before) + 1
-    shop.kubectl("rollout", "undo", "deployment/shop")
-    shop.kubectl("rollout", "status", "deployment/shop", "--timeout=90s")
+    assert int(revision(own_shop)) == int(before) + 1
+    own_shop.kubectl("rollout", "undo", "deployment/shop")
+    own_shop.kubectl("rollout", "status", "deployment/shop", "--timeout=90s")
     eventually(
         "old image everywhere",
-        lambda: {pod["spec"]["containers"][0]["image"] for pod in running(shop)} == {"busybox:1.35"},
+        lambda: {pod["spec"]["containers"][0]["image"] for pod in running(own_shop)} == {"busybox:1.35"},
     )
-    assert len(re.findall(r"^\d+ ", shop.kubectl("rollout", "history", "deployment/shop"), re.M)) == 2
+    assert len(re.findall(r"^\d+ ", own_shop.kubectl("rollout", "history", "deployment/shop"), re.M)) == 2
 
 
 def running(shop: Space) -> list[dict[str, dict[str, list[dict[str, str]]]]]:
@@ -114,28 +130,20 @@ def running(shop: Space) -> list[dict[str, dict[str, list[dict[str, str]]]]]:
     return [pod for pod in pods if "deletionTimestamp" not in pod["metadata"]]
 
 
-def test_a_broken_image_stops_the_rollout_and_says_why(shop: Space) -> None:
-    shop.kubectl("set", "image", "deployment/shop", "shop=busybox:never-built")
+def test_a_broken_image_stops_the_rollout_and_says_why(own_shop: Space) -> None:
+    own_shop.kubectl("set", "image", "deployment/shop", "shop=busybox:never-built")
 
     def waiting() -> bool:
-        pods = shop.get("pods", "-l", "app=shop")["items"]
+        pods = own_shop.get("pods", "-l", "app=shop")["items"]
         states = [
             s["state"].get("waiting", {}) for pod in pods for s in pod["status"].get("containerStatuses", [])
         ]
         return any(state.get("reason") in ("ErrImagePull", "ImagePullBackOff") for state in states)
 
     eventually("ImagePullBackOff", waiting)
-    assert int(shop.get("deployment", "shop")["status"]["availableReplicas"]) >= 2
-    shop.kubectl("rollout", "undo", "deployment/shop")
-    shop.kubectl("rollout", "status", "deployment/shop", "--timeout=90s")
-
-
-def test_scale(shop: Space) -> None:
-    shop.kubectl("scale", "deployment/shop", "--replicas=5")
-    shop.kubectl("rollout", "status", "deployment/shop", "--timeout=90s")
-    assert len(running(shop)) == 5
-    shop.kubectl("scale", "deployment/shop", "--replicas=1")
-    eventually("one pod", lambda: len(shop.get("pods", "-l", "app=shop")["items"]) == 1)
+    assert int(own_shop.get("deployment", "shop")["status"]["availableReplicas"]) >= 2
+    own_shop.kubectl("rollout", "undo", "deployment/shop")
+    own_shop.kubectl("rollout", "status", "deployment/shop", "--timeout=90s")
 
 
 def test_a_container_that_exits_comes_back(shop: Space) -> None:
@@ -159,8 +167,8 @@ def test_explain_and_api_resources(shop: Space) -> None:
     assert re.search(r"deployments +deploy +apps/v1 +true +Deployment", shop.kubectl("api-resources"))
 
 
-def test_delete(shop: Space) -> None:
-    text = shop.kubectl("delete", "-f", "-", stdin=MANIFEST, timeout=90)
+def test_delete(own_shop: Space) -> None:
+    text = own_shop.kubectl("delete", "-f", "-", stdin=MANIFEST, timeout=90)
     assert 'deployment.apps "shop" deleted' in text
-    eventually("no pods", lambda: not shop.get("pods,replicasets", "-l", "app=shop")["items"])
-    assert "NotFound" in shop.kubectl("get", "deployment", "shop", code=1)
+    eventually("no pods", lambda: not own_shop.get("pods,replicasets", "-l", "app=shop")["items"])
+    assert "NotFound" in own_shop.kubectl("get", "deployment", "shop", code=1)

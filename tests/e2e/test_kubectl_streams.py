@@ -17,10 +17,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.e2e import groups
 from tests.e2e.cluster import Cluster, eventually, run
 from tests.e2e.terminal import Terminal
 from tests.support.needs import require
 
+pytestmark = [groups.CLIENTS, pytest.mark.minutes(3)]
 NAMESPACE = "e2e-kubectl"
 MINE = "kubernetes.io/service-name=metrics-server"
 TALKER = """

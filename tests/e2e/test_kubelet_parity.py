@@ -1,4 +1,4 @@
-"""Every scenario of tests/real/parity gives the result that was recorded from the real kubelet."""
+"""The scenarios of tests/real/parity give the results that were recorded from the real kubelet."""
 
 from __future__ import annotations
 
@@ -9,10 +9,14 @@ import pytest
 from tests.e2e import parity
 from tests.e2e.cluster import SMALL, Cluster
 from tests.real.parity import tables
+from tests.support.seeds import sample
 
-pytestmark = pytest.mark.own_cluster(hosts=SMALL)  # with one controller, whose units the outages stop
+pytestmark = [
+    pytest.mark.own_cluster(hosts=SMALL),  # with one controller, whose units the outages stop
+    pytest.mark.minutes(4),
+]
 
-SCENARIOS = tables.scenarios()
+SCENARIOS = sample(tables.scenarios(), 24)
 
 
 def _shims_given_up(cluster: Cluster) -> list[str]:

@@ -20,7 +20,7 @@ from deploy import ROOT
 from tests.e2e.cluster import Cluster, eventually, run
 from tests.support import pages
 
-pytestmark = [pytest.mark.own_cluster, pytest.mark.needs("containerd", "curl")]
+pytestmark = [pytest.mark.needs("containerd", "curl"), pytest.mark.minutes(2)]
 
 PAGES = ("CONTRIBUTING.md", "docs/drills.md", "docs/commands.md", "docs/ingress.md")
 BLOCKS = {name: block for page in PAGES for name, block in pages.RUN.findall((ROOT / page).read_text())}

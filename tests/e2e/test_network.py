@@ -12,9 +12,11 @@ from pathlib import Path
 import pytest
 
 from apimachinery.objects import Object
+from tests.e2e import groups
 from tests.e2e.cluster import Cluster, eventually
 from tests.e2e.manifests import manifest
 
+pytestmark = [groups.NETWORK, pytest.mark.minutes(2)]
 NAMESPACE = "e2e-network"
 MANIFEST = Path(__file__).parent / "manifests" / "network.yaml"
 BOTH = {"web-0", "web-1"}
@@ -94,7 +96,7 @@ def net(cluster: Cluster) -> Iterator[Net]:
     cluster.kubectl("delete", "namespace", NAMESPACE, "--timeout=120s")
 
 
-@pytest.mark.core
+@pytest.mark.ci
 def test_a_balancer_is_reached_through_the_router_and_from_nodes(net: Net) -> None:
     address = net.address("wide")
     assert address.startswith("10.240.1.")
@@ -154,7 +156,7 @@ def test_affinity_locality_and_hairpin(net: Net) -> None:
     )
 
 
-@pytest.mark.core
+@pytest.mark.ci
 def test_names(net: Net) -> None:
     suffix = f"{NAMESPACE}.svc.cluster.local"
     cluster_ip = net.service("web")["spec"]["clusterIP"]
@@ -173,7 +175,7 @@ def test_names(net: Net) -> None:
     assert "NXDOMAIN" in asked(f"nobody.{suffix}")
 
 
-@pytest.mark.core
+@pytest.mark.ci
 def test_a_policy_lets_in_whom_it_names(net: Net) -> None:
     net.kubectl("apply", "-f", "-", stdin=DENY)
     eventually("closed", lambda: net.from_pod(net.inside("web")) == [""], 90)

@@ -15,10 +15,12 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import Object
+from tests.e2e import groups
 from tests.e2e.cluster import Cluster, eventually
 from tests.e2e.manifests import manifest
 from tests.e2e.space import Space, space
 
+pytestmark = [groups.NETWORK, pytest.mark.minutes(3)]
 NODE, ZONE = "worker-2", "topology.kubernetes.io/zone"
 MANIFEST = Path(__file__).parent / "manifests" / "details-network.yaml"
 IMAGE = "jsonpath={.spec.template.spec.containers[0].image}"

@@ -9,9 +9,10 @@ import pytest
 import yaml
 
 from apimachinery.objects import Object
-from tests.e2e.cluster import ONE_CONTROLLER, Cluster, eventually
+from tests.e2e import groups
+from tests.e2e.cluster import Cluster, eventually
 
-pytestmark = [pytest.mark.own_cluster(hosts=ONE_CONTROLLER)]
+pytestmark = [groups.NODES, pytest.mark.minutes(2)]
 NODE, CONFIG = "worker-2", "/etc/kubernetes/kubelet-config.yaml"
 SCHEDULED = "/run/systemd/shutdown/scheduled"
 HERE = ("--image=busybox:1.35", "--overrides", json.dumps({"spec": {"nodeName": NODE}}))

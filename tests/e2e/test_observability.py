@@ -14,12 +14,12 @@ from deploy import ROOT
 from deploy.tracecollector.spans import Span
 from hardway.console.prometheus import JOBS
 from hardway.testing import eventually
-from tests.e2e.cluster import Cluster
+from tests.e2e.cluster import DEBUG_LOGS, Cluster
 from tests.hardway.console.webdriver import chromium
 
 pytestmark = [
     pytest.mark.needs("chromedriver"),
-    pytest.mark.own_cluster(hosts=("controller-0", "worker-0", "balancer"), tracing=True),
+    pytest.mark.own_cluster(hosts=("controller-0", "worker-0", "balancer"), tracing=True, units=DEBUG_LOGS),
 ]
 DAEMONS = {"apiserver", "etcd", "kube-controller-manager", "kube-scheduler", "kubelet"}
 STEPS = ("admission", "raft commit", "wal fsync", "watch pods", "sync replicaset", "bind", "StartContainer")

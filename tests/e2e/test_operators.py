@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from tests.e2e import groups
 from tests.e2e.cluster import Cluster
 from tests.hardway.suites import KINDS, run_suites
+
+pytestmark = groups.CLIENTS
 
 
 def test_the_suites_pass_on_the_full_cluster(cluster: Cluster, tmp_path: Path) -> None:

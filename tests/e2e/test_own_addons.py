@@ -24,7 +24,7 @@ from tests.e2e.cluster import Cluster, eventually, small_topology
 from tests.programs.identity import shell_test
 from tests.support.needs import require
 
-pytestmark = [pytest.mark.own_cluster, pytest.mark.timeout(1500)]
+pytestmark = [pytest.mark.timeout(1500), pytest.mark.minutes(2)]
 OWN = Path(__file__).parent / "manifests/own"
 SYSTEM = ("-n", "kube-system")
 PLUGINS = (*installed.CNI_PLUGINS, "ptp")

@@ -23,7 +23,11 @@ from tests.e2e.cluster import eventually, run
 from tests.hardway.cli import reach
 from tests.support.otherapi import OtherApi, listening
 
-pytestmark = [pytest.mark.needs("root", "containerd", "kubectl"), pytest.mark.timeout(600)]
+pytestmark = [
+    pytest.mark.needs("root", "containerd", "kubectl"),
+    pytest.mark.timeout(600),
+    pytest.mark.minutes(4),
+]
 ADDON = "{apiVersion: v1, kind: ConfigMap, metadata: {name: mine, namespace: default}}"
 SCENARIO = """\
 name: short

@@ -10,10 +10,12 @@ import yaml
 from tests.e2e import ownimages
 from tests.e2e.cluster import Cluster, small_topology
 
+pytestmark = pytest.mark.minutes(3)
+
 
 @pytest.mark.parametrize("runtime", ["containerd", "embedded"])
 def test_no_worker_requests_our_images_from_docker_hub(short_path: Path, runtime: str) -> None:
-    topology = small_topology(short_path, "images")
+    topology = small_topology(short_path, "own-images")
     topology.write_text(yaml.safe_dump({**yaml.safe_load(topology.read_text()), "runtime": runtime}))
     cluster = Cluster(topology, short_path / "state")
     try:

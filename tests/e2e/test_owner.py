@@ -5,18 +5,22 @@ from __future__ import annotations
 import pytest
 
 from tests.e2e.owner.commands import new_cluster, play
+from tests.support.seeds import sample
 
-pytestmark = [pytest.mark.needs("root", "containerd", "kubectl", "ipv6"), pytest.mark.timeout(1800)]
-LONG = pytest.mark.needs("HARDWAY_LONG=1")
+pytestmark = [
+    pytest.mark.needs("root", "containerd", "kubectl", "ipv6"),
+    pytest.mark.timeout(1800),
+    pytest.mark.minutes(4),
+]
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=LONG) for seed in range(1, 20))])
+@pytest.mark.parametrize("seed", sample(range(20), 1))
 def test_an_owner_loses_nothing(seed: int) -> None:
     with new_cluster() as owner:
         play(owner, seed)
 
 
-@LONG
+@pytest.mark.needs("HARDWAY_LONG=1")
 @pytest.mark.parametrize("seed", [20, 21])
 def test_an_owner_without_root_loses_nothing(seed: int) -> None:
     with new_cluster(without_root=True) as owner:

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.e2e import groups
 from tests.e2e.cluster import Cluster, eventually
 from tests.e2e.placing import (
     CSI,
@@ -24,6 +25,8 @@ from tests.e2e.placing import (
     pod,
     second_wave,
 )
+
+pytestmark = [groups.PODS, pytest.mark.minutes(2)]
 
 
 def _limit_volumes(placing: Placing) -> None:
@@ -104,7 +107,7 @@ REFUSALS = {
 
 
 @pytest.mark.parametrize("name", sorted(REFUSALS))
-@pytest.mark.core
+@pytest.mark.ci
 def test_a_refusal_counts_every_node(placed: Placing, name: str) -> None:
     assert REFUSALS[name] in placed.said(name), placed.said(name)
     assert placed.node(name) == ""

@@ -17,11 +17,12 @@ import pytest
 
 from apimachinery.objects import Object
 from componentbase import installed
-from tests.e2e import registry
+from tests.e2e import groups, registry
 from tests.e2e.cluster import Cluster, eventually
 from tests.e2e.manifests import manifest
 from tests.e2e.space import Space, space
 
+pytestmark = [groups.PODS, pytest.mark.minutes(2)]
 NODE, ADDRESS = "worker-1", "10.240.0.21"
 MANIFEST = Path(__file__).parent / "manifests" / "details.yaml"
 SERVER = f"https://{ADDRESS}:10250"

@@ -12,8 +12,10 @@ import pytest
 import yaml
 
 from apimachinery.objects import Object
+from tests.e2e import groups
 from tests.e2e.cluster import Cluster, eventually
 
+pytestmark = groups.PODS
 NAMESPACE = "e2e-pods"
 MANIFEST = Path(__file__).parent / "manifests" / "pods.yaml"
 
@@ -67,7 +69,7 @@ def pods(cluster: Cluster) -> Iterator[Pods]:
     cluster.kubectl("delete", "pv/e2e-hostpath", "runtimeclass/crun", "--timeout=60s")
 
 
-@pytest.mark.core
+@pytest.mark.ci
 def test_init_containers_sidecars_and_hooks_run_in_their_order(pods: Pods) -> None:
     pods.until_ready("phases")
     assert pods.run("phases", "cat /notes/order").split() == ["first", "sidecar", "last", "main"]
@@ -77,7 +79,7 @@ def test_init_containers_sidecars_and_hooks_run_in_their_order(pods: Pods) -> No
     assert "running" in states["sidecar"]
 
 
-@pytest.mark.core
+@pytest.mark.ci
 def test_a_lost_probe_restarts_its_container(pods: Pods) -> None:
     pods.until_ready("probed")
     pods.kubectl("exec", "probed", "--", "rm", "/w/health")
@@ -141,7 +143,7 @@ def node_of(pods: Pods, name: str) -> str:
     return pods.kubectl("get", "pod", name, "-o", "jsonpath={.spec.nodeName}").strip()
 
 
-@pytest.mark.core
+@pytest.mark.ci
 def test_volumes_and_environment(pods: Pods) -> None:
     pods.until_ready("confined")
     assert pods.run("confined", "stat -c '%g %a' /scratch").split()[0] == "2000"

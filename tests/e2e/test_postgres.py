@@ -1,7 +1,7 @@
 """PostgreSQL under Patroni survives every command that disrupts a cluster, and loses no acknowledged row.
 
-The database and its writers are those of docs/postgres.md. The tests share them, and each one ends with
-`Database.check`. No test repairs anything.
+The database and its writers are those of docs/postgres.md. The disruptions share them, and each one ends
+with `Database.check`. None of them repairs anything.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import json
 import secrets
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
@@ -19,9 +19,10 @@ from deploy.images.oci import write_archive
 from tests.e2e.cluster import Cluster, eventually, run
 from tests.e2e.postgres import MANIFESTS, MEMBERS, WRITERS, Database
 from tests.programs import images
+from tests.support.seeds import sample
 
 pytestmark = [
-    pytest.mark.own_cluster,
+    pytest.mark.minutes(5),
     pytest.mark.needs("containerd", "patroni-image"),
     pytest.mark.timeout(1200),
 ]
@@ -84,14 +85,14 @@ def _logs_of_pods(cluster: Cluster) -> Iterator[None]:
     print(cluster.kubectl("logs", "-l", "app", "--prefix", "--tail=40", "--ignore-errors", code=None))
 
 
-def test_failover(cluster: Cluster, database: Database) -> None:
+def failover(cluster: Cluster, database: Database) -> None:
     old_primary = database.primary()
     cluster.kubectl("delete", "pod", old_primary)
     database.wait_for_failover(old_primary)
     database.check()
 
 
-def test_drain_of_the_primarys_worker(cluster: Cluster, database: Database) -> None:
+def drain_of_the_primarys_worker(cluster: Cluster, database: Database) -> None:
     old_primary, workers = database.primary(), database.workers()
     drained = workers[old_primary]
     cluster.kubectl("drain", drained, "--ignore-daemonsets", "--delete-emptydir-data", timeout=300)
@@ -103,7 +104,7 @@ def test_drain_of_the_primarys_worker(cluster: Cluster, database: Database) -> N
     database.check()
 
 
-def test_power_off_of_the_primarys_worker(cluster: Cluster, database: Database) -> None:
+def power_off_of_the_primarys_worker(cluster: Cluster, database: Database) -> None:
     old_primary, workers = database.primary(), database.workers()
     lost = workers[old_primary]
     cluster.hardway("chaos", "power-off", lost, "--detach")
@@ -115,10 +116,10 @@ def test_power_off_of_the_primarys_worker(cluster: Cluster, database: Database) 
     database.check()
 
 
-def test_a_member_starts_when_another_has_its_former_address(cluster: Cluster, database: Database) -> None:
+def start_with_the_address_of_another_member(cluster: Cluster, database: Database) -> None:
     """When a worker restarts, its pods can swap addresses, but they keep the annotations that Patroni wrote.
 
-    The swap is a matter of chance, so this test writes the primary's address into a pod that has not started.
+    The swap is a matter of chance, so this writes the primary's address into a pod that has not started.
     """
     primary = database.primary()
     replica = next(member for member in MEMBERS if member != primary)
@@ -135,11 +136,12 @@ def test_a_member_starts_when_another_has_its_former_address(cluster: Cluster, d
     database.check()
 
 
-def test_chaos_run(cluster: Cluster, database: Database, tmp_path: Path) -> None:
+def chaos_run(cluster: Cluster, database: Database) -> None:
     """The run refuses objects that exist, so it installs a second database in another namespace."""
-    (tmp_path / "secret.json").write_text(password_secret())
-    (tmp_path / "chaos.yaml").write_text(CHAOS_CONFIG)
-    files = ["-f", DATABASE, "-f", str(tmp_path / "secret.json"), "--config", str(tmp_path / "chaos.yaml")]
+    folder = cluster.state.parent
+    (folder / "secret.json").write_text(password_secret())
+    (folder / "chaos.yaml").write_text(CHAOS_CONFIG)
+    files = ["-f", DATABASE, "-f", str(folder / "secret.json"), "--config", str(folder / "chaos.yaml")]
     options = ["-n", "copy", "-o", "json"]
     output = cluster.hardway("chaos", "run", "maintenance", *files, *options, timeout=900)
     print(output)
@@ -150,9 +152,9 @@ def test_chaos_run(cluster: Cluster, database: Database, tmp_path: Path) -> None
     database.check()
 
 
-def test_backup_under_load_and_restore(cluster: Cluster, database: Database, tmp_path: Path) -> None:
+def backup_under_load_and_restore(cluster: Cluster, database: Database) -> None:
     """The writers' records are in the backup too. They must not be ahead of the restored database."""
-    backup = str(tmp_path / "backup.tar")
+    backup = str(cluster.state.with_name("backup.tar"))
     print(cluster.hardway("backup", backup))
     acknowledged_before = database.acknowledged
     database.check()
@@ -165,14 +167,33 @@ def test_backup_under_load_and_restore(cluster: Cluster, database: Database, tmp
     assert database.sql(database.primary(), "SELECT to_regclass('after_the_backup') IS NULL") == ["t"]
 
 
-def test_removal_of_the_primarys_worker(cluster: Cluster, database: Database) -> None:
+def removal_of_the_primarys_worker(cluster: Cluster, database: Database) -> None:
     removed = database.workers()[database.primary()]
     print(cluster.hardway("worker", "remove", removed, timeout=600))
     database.check()
     assert removed not in database.workers().values()
 
 
-def test_down_and_up(cluster: Cluster, database: Database) -> None:
+def down_and_up(cluster: Cluster, database: Database) -> None:
     print(cluster.hardway("down"))
     print(cluster.hardway("up", timeout=600))
     database.check()
+
+
+DISRUPTIONS = (
+    failover,
+    drain_of_the_primarys_worker,
+    power_off_of_the_primarys_worker,
+    start_with_the_address_of_another_member,
+    chaos_run,
+    backup_under_load_and_restore,
+    removal_of_the_primarys_worker,
+    down_and_up,
+)
+
+
+@pytest.mark.parametrize("disruption", sample(DISRUPTIONS, 2))
+def test_no_row_is_lost(
+    cluster: Cluster, database: Database, disruption: Callable[[Cluster, Database], None]
+) -> None:
+    disruption(cluster, database)

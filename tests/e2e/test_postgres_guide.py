@@ -19,7 +19,7 @@ from tests.e2e.postgres import MANIFESTS, POLL_SECONDS, RECOVERY_SECONDS
 from tests.support import readme
 from tests.support.ports import free_port
 
-pytestmark = pytest.mark.own_cluster
+pytestmark = pytest.mark.minutes(4)
 
 PAGE = (ROOT / "docs/postgres.md").read_text()
 BLOCK_SECONDS = 600

@@ -14,9 +14,10 @@ import pytest
 import yaml
 
 from apimachinery.objects import Object
-from tests.e2e.cluster import ONE_CONTROLLER, Cluster, eventually
+from tests.e2e import groups
+from tests.e2e.cluster import Cluster, eventually
 
-pytestmark = [pytest.mark.own_cluster(hosts=ONE_CONTROLLER)]
+pytestmark = [groups.NODES, pytest.mark.minutes(2)]
 NAMESPACE = "e2e-flows"
 PROXY_CONFIG = "/etc/kubernetes/kube-proxy-config.yaml"
 SWITCHED_NODE = "worker-0"

@@ -9,9 +9,12 @@ from typing import Any
 import kubernetes
 import pytest
 
+from tests.e2e import groups
 from tests.e2e.cluster import Cluster, eventually
 from tests.e2e.manifests import template
 from tests.e2e.space import Space, space
+
+pytestmark = [groups.CLIENTS, pytest.mark.minutes(2)]
 
 
 @pytest.fixture(scope="module")

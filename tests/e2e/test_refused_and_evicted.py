@@ -13,9 +13,10 @@ import pytest
 import yaml
 
 from apimachinery.objects import Object
-from tests.e2e.cluster import ONE_CONTROLLER, Cluster, eventually
+from tests.e2e import groups
+from tests.e2e.cluster import Cluster, eventually
 
-pytestmark = [pytest.mark.own_cluster(hosts=ONE_CONTROLLER)]
+pytestmark = groups.NODES
 NODE, CONFIG = "worker-1", "/etc/kubernetes/kubelet-config.yaml"
 NAMESPACE = "e2e-pressure"
 

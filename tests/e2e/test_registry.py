@@ -7,9 +7,11 @@ from pathlib import Path
 import yaml
 
 from deploy import topology
-from tests.e2e import applications
+from tests.e2e import applications, groups
 from tests.e2e.cluster import Cluster, run
 from tests.support import skopeo
+
+pytestmark = groups.CLIENTS
 
 
 def test_a_tool_finds_the_registry_and_a_pod_runs_what_it_pushed(cluster: Cluster, tmp_path: Path) -> None:

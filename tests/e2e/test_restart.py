@@ -9,12 +9,11 @@ from collections.abc import Iterator
 import pytest
 
 from tests.e2e import workbench
-from tests.e2e.cluster import eventually
+from tests.e2e.cluster import CONTROLLERS, eventually
 from tests.e2e.workbench import PROMPT, Workbench
 
-pytestmark = [pytest.mark.own_cluster, pytest.mark.needs("containerd")]
+pytestmark = [pytest.mark.needs("containerd"), pytest.mark.minutes(5)]
 MAIN = ("scheduler/app.py", "main")
-CONTROLLERS = ("controller-0", "controller-1", "controller-2")
 
 
 def saying(text: str) -> str:

@@ -14,7 +14,12 @@ from tests.programs.identity import assert_real_etcd
 from tests.support import pages
 from tests.support.needs import ROOT
 
-pytestmark = [pytest.mark.own_cluster, pytest.mark.needs("etcdctl"), pytest.mark.timeout(900)]
+pytestmark = [
+    pytest.mark.own_cluster,
+    pytest.mark.needs("etcdctl"),
+    pytest.mark.timeout(900),
+    pytest.mark.minutes(3),
+]
 PAGES = (ROOT / "docs/etcd.md").read_text() + (ROOT / "docs/backup.md").read_text()
 BLOCKS = dict(pages.RUN.findall(PAGES))
 KEPT = ("deployment/web", "secret/password")

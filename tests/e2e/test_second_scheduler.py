@@ -12,10 +12,12 @@ import pytest
 import yaml
 
 from apimachinery.objects import Object
+from tests.e2e import groups
 from tests.e2e.cluster import Cluster
 from tests.e2e.placing import NAMESPACE, Placing, milli, on, pod
 from tests.e2e.space import space
 
+pytestmark = groups.PODS
 SHAPE = [{"utilization": 0, "score": 0}, {"utilization": 100, "score": 10}]
 
 

@@ -12,7 +12,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-import pytest
 import yaml
 
 from deploy import ROOT, topology
@@ -22,7 +21,6 @@ from tests.deploy import benchmark
 from tests.e2e.cluster import Cluster
 from tests.support import elsewhere, pages
 
-pytestmark = [pytest.mark.own_cluster]
 SHOWN = ("environ", "root", "cwd", "fd", "maps", "mem")  # of a process: what could show a secret
 
 

@@ -21,7 +21,7 @@ from hardway.labs import sourcecopy
 from tests.e2e.cluster import Cluster, eventually, run, small_topology
 from tests.support import elsewhere
 
-pytestmark = [pytest.mark.needs("root", "kubectl"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.needs("root", "kubectl"), pytest.mark.timeout(900), pytest.mark.minutes(2)]
 MARK = "marked-private-file"
 NEEDED = [*elsewhere.interpreter(), Path(tempfile.gettempdir())]
 COVERED = [

@@ -14,7 +14,7 @@ from deploy.bringup import clusters
 from deploy.plan.state import State
 from tests.e2e.cluster import Cluster, eventually, small_topology
 
-pytestmark = [pytest.mark.needs("containerd"), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.needs("containerd"), pytest.mark.timeout(600), pytest.mark.minutes(2)]
 CLAIM = """
 apiVersion: v1
 kind: PersistentVolumeClaim

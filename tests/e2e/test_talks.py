@@ -7,9 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from tests.e2e import groups
 from tests.e2e.cluster import Cluster, eventually
 from tests.e2e.space import WAIT, Space, space
 
+pytestmark = groups.WORKLOADS
 NAMESPACE = "e2e-talks"
 MYAPP = f"""
 apiVersion: v1

@@ -4,11 +4,7 @@ from __future__ import annotations
 
 import re
 
-import pytest
-
 from tests.e2e.cluster import Cluster
-
-pytestmark = [pytest.mark.own_cluster]
 
 
 def test_nodes_are_ready(cluster: Cluster) -> None:
@@ -36,9 +32,9 @@ def test_status_shows_the_cluster(cluster: Cluster) -> None:
 
 
 def test_up_again_changes_nothing(cluster: Cluster) -> None:
-    before = cluster.kubectl("get", "pods", "-A", "-o", "name")
+    before = cluster.kubectl("get", "pods", "-n", "kube-system", "-o", "name")
     cluster.hardway("up")
-    assert cluster.kubectl("get", "pods", "-A", "-o", "name") == before
+    assert cluster.kubectl("get", "pods", "-n", "kube-system", "-o", "name") == before
 
 
 def test_every_apiserver_serves_and_the_service_lists_them(cluster: Cluster) -> None:

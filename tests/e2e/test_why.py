@@ -8,9 +8,12 @@ from typing import Any
 
 import pytest
 
+from tests.e2e import groups
 from tests.e2e.cluster import Cluster, eventually
 from tests.e2e.manifests import manifest, pod_spec, workload
 from tests.e2e.space import Space, space
+
+pytestmark = groups.PODS
 
 
 @pytest.fixture(scope="module")

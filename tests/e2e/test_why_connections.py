@@ -7,9 +7,13 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.e2e import groups
 from tests.e2e.cluster import Cluster, eventually
 from tests.e2e.space import Space, space
 from tests.e2e.stuckapps import ROWS, client, pod, service, shared
+from tests.support.seeds import sample
+
+pytestmark = [groups.NETWORK, pytest.mark.minutes(2)]
 
 
 @pytest.fixture(scope="module")
@@ -20,7 +24,7 @@ def here(cluster: Cluster) -> Iterator[Space]:
         yield made
 
 
-@pytest.mark.parametrize("name", ROWS)
+@pytest.mark.parametrize("name", sample(ROWS, 8))
 def test_why_names_the_cause(here: Space, name: str) -> None:
     row = ROWS[name]
     here.apply(*row.manifests)

@@ -9,10 +9,12 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import Object
+from tests.e2e import groups
 from tests.e2e.cluster import Cluster, eventually
 from tests.e2e.manifests import manifest, workload
 from tests.e2e.space import Space, space
 
+pytestmark = [groups.WORKLOADS, pytest.mark.minutes(2)]
 CLAIM = {
     "metadata": {"name": "data"},
     "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}},
@@ -115,7 +117,7 @@ def made_at(here: Space, name: str) -> str:
     return str(here.get("pod", name)["metadata"]["creationTimestamp"])
 
 
-@pytest.mark.core
+@pytest.mark.ci
 def test_a_statefulset_comes_in_order_with_volumes_of_its_own(here: Space) -> None:
     start_statefulset(here, "db")
     assert made_at(here, "db-0") <= made_at(here, "db-1")
@@ -177,7 +179,7 @@ def test_claims_are_kept_or_deleted_as_told(here: Space) -> None:
 # -- DaemonSets --------------------------------------------------------------------------------------------
 
 
-@pytest.mark.core
+@pytest.mark.ci
 def test_a_daemonset_is_on_every_node_and_rolls(here: Space) -> None:
     here.apply(workload("DaemonSet", "agent"))
     here.rolled_out("daemonset/agent")

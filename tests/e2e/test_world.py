@@ -29,7 +29,7 @@ from tests.support import elsewhere, pages
 from tests.support.polling import poll
 from tests.support.world import DNS, LINK_LOCAL, MACHINE, World, world
 
-pytestmark = pytest.mark.needs("slirp4netns", "tun")
+pytestmark = [pytest.mark.needs("slirp4netns", "tun"), pytest.mark.minutes(4)]
 PAGES = [
     Path(__file__).parents[2] / f"docs/{name}.md" for name in ("applications", "addons", "workers", "images")
 ]
@@ -261,6 +261,7 @@ def check_the_public_image(machine: Shell) -> None:
     machine.run("kubectl delete --now --wait=false pod/hub")
 
 
+@pytest.mark.fork_group("world-page")
 def test_the_page_from_an_image_to_the_browser(tmp_path: Path) -> None:
     with shell(tmp_path, user=False) as machine:
         machine.run(BLOCKS["up"].replace("hardway up", "hardway up --timeout 500"))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import contextlib
 import json
+import os
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -74,7 +75,7 @@ class Workbench:
 def running(controllers: int, workers: int, *, rootless: bool = False, **fields: str) -> Iterator[Workbench]:
     """`fields` are those of the topology."""
     with sourcecopy.temporary() as copy:
-        document = sizes.named(yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text()), "workbench")
+        document = sizes.named(yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text()), f"bench{os.getpid()}")
         document = sizes.sized(document, controllers, workers)
         topology = copy.root / "workbench.yaml"
         topology.write_text(yaml.safe_dump({**document, "outside": f"127.0.0.1:{free_port()}", **fields}))

@@ -77,7 +77,7 @@ def test_a_static_check_shows_its_output_only_if_it_fails(status: int) -> None:
 @pytest.mark.parametrize("forks", ["--forks=0", "--forks=1"])
 def test_a_shared_cluster_that_cannot_start_ends_the_run(tmp_path: Path, forks: str) -> None:
     (tmp_path / "broken.py").write_text(BREAKS_THE_START)
-    files = [f"tests/e2e/test_{name}.py" for name in ("jobs", "pods", "smoke")]
+    files = [f"tests/e2e/test_{name}.py" for name in ("etcd_leader", "etcdctl", "smoke")]
     options = ["-q", "-p", "broken", "-m", "core", f"--basetemp={tmp_path}/base", forks]
     code, output = python("-m", "pytest", *options, *files, path=tmp_path)
     assert code == 1 and " 1 error in " in output.splitlines()[-1], output
