@@ -105,13 +105,13 @@ def test_disk_pressure_ends_some_time_after_enough_is_free(node: Node) -> None:
         return o.condition_status(node.object, "DiskPressure")
 
     async def scenario() -> None:
-        found = [await after(15, 50), await after(60, 65), await after(15, 80), await after(30, 80)]
+        found = [await after(15, 50), await after(80, 65), await after(30, 80), await after(40, 80)]
         assert found == ["True", "True", "True", "False"]
 
     flags = (
         "--eviction-hard=nodefs.available<60Gi",
         "--eviction-minimum-reclaim=nodefs.available=10Gi",
-        "--eviction-pressure-transition-period=25s",
+        "--eviction-pressure-transition-period=45s",
     )
     node.run(scenario, *flags)
 
