@@ -37,6 +37,8 @@ DAEMONS = (
 )
 DEBUG_LOGS = {"etcdlite": {"flags": {"log-level": "debug"}}} | {name: {"flags": {"v": 4}} for name in DAEMONS}
 """The `units` of a topology in which every log call runs."""
+RUNTIMES = ("containerd", "embedded")
+"""Some tests of images sample one. Half of them reverse the order first, so that each run has both."""
 SELECTION = re.compile(
     r"(?<=[`\"' ]hardway)( --(name|topology|state) \S+)+(?= [a-z])|(?<=[` ]kubectl) --kubeconfig \S+"
 )

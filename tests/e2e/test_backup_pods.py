@@ -16,18 +16,19 @@ from deploy.gateway.plan import REGISTRY_PORT
 from deploy.images import stored
 from deploy.plan.state import State
 from deploy.topology import load as load_topology
-from tests.e2e.cluster import Cluster, eventually, small_topology
+from tests.e2e.cluster import RUNTIMES, Cluster, eventually, small_topology
 from tests.support import pushing
 from tests.support.ports import free_port
+from tests.support.seeds import sample
 from tests.support.sockets import short_folder
 
-pytestmark = pytest.mark.minutes(4)
+pytestmark = pytest.mark.minutes(2)
 OUTSIDE = (
     "registry.example"  # a second name for the local registry, which the worker forgets before the backup
 )
 
 
-@pytest.fixture(scope="module", params=["containerd", "embedded"])
+@pytest.fixture(scope="module", params=sample(RUNTIMES, 1))
 def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     with short_folder() as folder:
         topology = small_topology(folder, "images")

@@ -29,7 +29,7 @@ from tests.e2e.cluster import ONE_CONTROLLER, Cluster, eventually
 from tests.e2e.manifests import manifest, pod_spec
 from tests.e2e.space import Space, space
 
-pytestmark = [pytest.mark.own_cluster(hosts=ONE_CONTROLLER), pytest.mark.minutes(4)]
+pytestmark = [pytest.mark.own_cluster(hosts=ONE_CONTROLLER), pytest.mark.minutes(3)]
 SILENT, ASKING, SMALL = "worker-0", "worker-1", "worker-2"
 CONFIG, KUBECONFIG = "/etc/kubernetes/kubelet-config.yaml", "/etc/kubernetes/kubelet.kubeconfig"
 FREE = 96  # MiB that are free on the small disk

@@ -17,12 +17,13 @@ from deploy.inventory.unusedimages import storage
 from deploy.plan.state import State
 from deploy.topology import load as load_topology
 from tests.deploy import archives
-from tests.e2e.cluster import Cluster, eventually, run, small_topology
+from tests.e2e.cluster import RUNTIMES, Cluster, eventually, run, small_topology
 from tests.e2e.ownimages import WORKER, image_names
 from tests.support import pushing
+from tests.support.seeds import sample
 from tests.support.sockets import short_folder
 
-pytestmark = pytest.mark.minutes(4)
+pytestmark = pytest.mark.minutes(2)
 NAME = "docker.io/library/rebuilt:dev"
 SIZE = 4 << 20
 LOADS = 6
@@ -30,7 +31,7 @@ LOADS = 6
 OTHER_GROWTH = ("*.log", "*/etcd/*", "*/var-log/*")
 
 
-@pytest.fixture(scope="module", params=["containerd", "embedded"])
+@pytest.fixture(scope="module", params=sample(reversed(RUNTIMES), 1))
 def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     with short_folder() as folder:
         topology = small_topology(folder, "cycle")

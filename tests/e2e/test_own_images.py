@@ -8,12 +8,13 @@ import pytest
 import yaml
 
 from tests.e2e import ownimages
-from tests.e2e.cluster import Cluster, small_topology
+from tests.e2e.cluster import RUNTIMES, Cluster, small_topology
+from tests.support.seeds import sample
 
-pytestmark = pytest.mark.minutes(3)
+pytestmark = pytest.mark.minutes(2)
 
 
-@pytest.mark.parametrize("runtime", ["containerd", "embedded"])
+@pytest.mark.parametrize("runtime", sample(RUNTIMES, 1))
 def test_no_worker_requests_our_images_from_docker_hub(short_path: Path, runtime: str) -> None:
     topology = small_topology(short_path, "own-images")
     topology.write_text(yaml.safe_dump({**yaml.safe_load(topology.read_text()), "runtime": runtime}))

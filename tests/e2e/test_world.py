@@ -24,9 +24,10 @@ from deploy.plan import sizes
 from deploy.system import debs, searchpath
 from deploy.topology import TOPOLOGIES
 from tests.e2e import applications
-from tests.e2e.cluster import eventually
+from tests.e2e.cluster import RUNTIMES, eventually
 from tests.support import elsewhere, pages
 from tests.support.polling import poll
+from tests.support.seeds import sample
 from tests.support.world import DNS, LINK_LOCAL, MACHINE, World, world
 
 pytestmark = [pytest.mark.needs("slirp4netns", "tun"), pytest.mark.minutes(4)]
@@ -377,7 +378,7 @@ def check_before_the_first_connection(node: OneWorker) -> None:
     node.machine.run("kubectl delete pod old old-box")
 
 
-@pytest.mark.parametrize("runtime", ["containerd", "embedded"])
+@pytest.mark.parametrize("runtime", sample(reversed(RUNTIMES), 1))
 def test_substitutes_while_docker_hub_comes_and_goes(tmp_path: Path, runtime: str) -> None:
     with shell(tmp_path, user=False) as machine:
         node = OneWorker(machine, runtime)
