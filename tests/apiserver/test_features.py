@@ -16,6 +16,8 @@ from pki.selfsigned import serving_pair
 from tests.apiserver.gatedsteps import COMPARISON, CORE, STOP_SIGNAL, observe_gates
 from tests.apiserver.harness import PODS, Harness, run
 
+pytestmark = pytest.mark.medium
+
 SINCE_1_36 = {
     *("ComponentFlagz", "ComponentStatusz", "MutatingAdmissionPolicy", "RelaxedServiceNameValidation"),
     *("MutablePodResourcesForSuspendedJobs", "MutableSchedulingDirectivesForSuspendedJobs"),

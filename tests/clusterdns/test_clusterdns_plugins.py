@@ -70,6 +70,7 @@ def test_a_long_record_is_sent_whole_over_tcp() -> None:
     assert (response.header.tc, len(b"".join(response.a.rdata.data))) == (0, 64_746)
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(("count", "is_truncated"), [(900, False), (6000, True)])
 def test_names_in_a_long_response_stay_intact(count: int, is_truncated: bool) -> None:
     """A compressed name can point only into the first 16 KiB of a message."""

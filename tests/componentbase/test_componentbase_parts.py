@@ -150,6 +150,7 @@ sys.exit(tasks.run(main, shutdown_grace=0.3))
 """
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     ("body", "signals", "status", "message"),
     [

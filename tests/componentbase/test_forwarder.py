@@ -12,6 +12,8 @@ import pytest
 
 from deploy import ROOT
 
+pytestmark = pytest.mark.medium
+
 # It prints the signals that it gets. SIGQUIT ends it, once no other one is pending.
 COMMAND = """
 import os, signal, sys

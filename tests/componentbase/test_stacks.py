@@ -9,6 +9,8 @@ import pytest
 
 from componentbase import stacks
 
+pytestmark = pytest.mark.medium
+
 PROGRAM = """
 import asyncio, logging, os, pdb, signal, threading
 from componentbase import log, stacks, tasks

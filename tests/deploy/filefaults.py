@@ -21,7 +21,7 @@ from tests.support.seeds import sample
 from tests.support.unreadable import hide_errors
 
 KINDS = ("no space", "I/O error", "kill")
-# These write for their caller, so a quick round lets them fail once for each.
+# These write for their caller, so a round that is not deep lets them fail once for each.
 HELPERS = ("apimachinery.atomicfile", "deploy.plan.folder")
 CALLS = ("open", "mkdir", "rename", "replace", "link", "unlink", "rmdir", "listdir", "scandir", "fsync")
 # A failing `cp` leaves its files short. Other programs write a part of their output.
@@ -42,8 +42,7 @@ class Round(NamedTuple):
 
 DEEP = [pytest.mark.slow, pytest.mark.timeout(900)]  # such a round runs its command hundreds of times
 ROUNDS = [
-    pytest.param(Round(0), id="0", marks=pytest.mark.medium),
-    *(pytest.param(Round(first), id=str(first), marks=pytest.mark.slow) for first in (1, 2)),
+    *(pytest.param(Round(first), id=str(first), marks=pytest.mark.slow) for first in range(3)),
     *(pytest.param(Round(first, True), id=f"deep{first}", marks=DEEP) for first in sample(range(3), 1)),
 ]
 

@@ -24,11 +24,10 @@ from tests.support.polling import poll
 TIMEOUT = 600
 pytestmark = pytest.mark.timeout(TIMEOUT)
 
-IN_NAMESPACES = pytest.mark.needs("root", "ip", "nsenter")
+IN_NAMESPACES = [pytest.mark.slow, pytest.mark.needs("root", "ip", "nsenter")]
 MARKS = {
     "fake": [],
-    "simulated": [pytest.mark.medium, IN_NAMESPACES],
-    **dict.fromkeys(("lab00", "machine", "bare"), (pytest.mark.slow, IN_NAMESPACES)),
+    **dict.fromkeys(("simulated", "lab00", "machine", "bare"), IN_NAMESPACES),
     "real-machine": [pytest.mark.cluster, pytest.mark.needs("root", "systemd", tree.SSHD, "ssh")],
     "real-bare": [pytest.mark.cluster, pytest.mark.needs("root")],
 }

@@ -21,6 +21,8 @@ from deploy.systemd import journalctl, services, systemctl
 from deploy.topology import TOPOLOGIES, load
 from tests.hardway.labs.systemctl import Quiet, run
 
+pytestmark = pytest.mark.medium
+
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 PROXY = Unit(name="kubeproxy", package="kubeproxy", flags={"config": "/etc/p.yaml"})
 KUBELET = Unit(name="kubelet", package="kubelet", flags={"v": "1"})

@@ -22,6 +22,8 @@ from pki import kubeconfig, layout
 from tests.hardway.supervisors import sized
 from tests.support.virtualsleep import sleeping
 
+pytestmark = pytest.mark.medium
+
 SMALL = sized(1, 1)
 BASE = "/api/v1/namespaces/smoke"
 READY = {"conditions": [{"type": "Ready", "status": "True"}]}

@@ -19,6 +19,8 @@ from tests.kubelet.deviceplugin import RESOURCE, Plugin, WaitingPlugin
 from tests.kubelet.world import NODE, World
 from tests.support.sockets import short_folder
 
+pytestmark = pytest.mark.medium
+
 
 @pytest.fixture(autouse=True)
 def hurry(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -26,6 +26,8 @@ from tests.kubelet.dradriver import KIND, NAME, Driver
 from tests.kubelet.world import World
 from tests.support.sockets import short_folder
 
+pytestmark = pytest.mark.medium
+
 CLAIM = "/apis/resource.k8s.io/v1/namespaces/default/resourceclaims/shared"
 
 

@@ -29,6 +29,8 @@ from kubelet.server.stats import resource_metrics, summary
 from tests.kubelet.builders import container
 from tests.kubelet.world import World
 
+pytestmark = pytest.mark.medium
+
 MACHINE = Machine(4, 1024, 0, 0, "id", "boot", "6.1", "Debian", "amd64", physical_cores=2, sockets=1)
 FILES = {
     1: {

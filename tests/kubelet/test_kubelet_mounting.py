@@ -19,6 +19,8 @@ from kubelet.volumes import host
 from tests.kubelet.builders import container, pod
 from tests.kubelet.world import World
 
+pytestmark = pytest.mark.medium
+
 Play = Callable[..., None]
 MAP, SECRET = (f"/api/v1/namespaces/default/{kind}/o" for kind in ("configmaps", "secrets"))
 TOKEN = {"name": "token", "projected": {"sources": [{"serviceAccountToken": {"path": "token"}}]}}

@@ -14,6 +14,8 @@ from kubelet.sync import executor, stopping, work
 from tests.kubelet.builders import container
 from tests.kubelet.world import World
 
+pytestmark = pytest.mark.medium
+
 Play = Callable[..., None]
 PATH = "/api/v1/namespaces/default/pods/p"
 SIDECAR = container("side", restartPolicy="Always")

@@ -24,6 +24,8 @@ from pki.errors import PKIError
 from pki.layout import AUTHORITIES, ClusterNames, Inventory, generate, leaves
 from pki.profile import Profile
 
+pytestmark = pytest.mark.medium
+
 NOW = datetime.datetime(2030, 1, 1, tzinfo=datetime.UTC)
 NAMES = ClusterNames(
     name="lab",

@@ -12,6 +12,8 @@ from hypothesis import strategies as st
 from apimachinery.managedfields import fieldset
 from apimachinery.managedfields.fieldset import FieldSet, Path
 
+pytestmark = pytest.mark.medium
+
 ELEMENTS = st.sampled_from(["f:a", "f:b", 'k:{"name":"x"}', "v:1", "i:0"])
 PATHS = st.lists(ELEMENTS, min_size=1, max_size=4).map(tuple)
 SETS = st.sets(PATHS, max_size=12)

@@ -12,6 +12,8 @@ from apiserver.storage.interface import Stored
 from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, Harness, config_map, harness, pod, run
 from tests.apiserver.storage.memory import MemoryStore
 
+pytestmark = pytest.mark.medium
+
 BASE = "/api/v1/namespaces/default"
 
 

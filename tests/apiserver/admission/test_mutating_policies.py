@@ -11,6 +11,8 @@ from componentbase.cel.expressions import compiled, policy_scope
 from componentbase.cel.runtime import plain
 from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, run
 
+pytestmark = pytest.mark.medium
+
 VERSION = "admissionregistration.k8s.io/v1"
 POLICIES, BINDINGS = (
     f"/apis/{VERSION}/mutatingadmissionpolicies",

@@ -12,6 +12,8 @@ from apimachinery.objects import Object
 from tests.apiserver.admission.policies import BINDINGS, POLICIES, RULE, binding, install, policy, refused
 from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, harness, run
 
+pytestmark = pytest.mark.medium
+
 
 def test_a_failed_expression_denies_in_the_words_of_kubernetes() -> None:
     async def body(api: Harness) -> None:

@@ -20,6 +20,8 @@ from tests.apiserver.auth.signingkey import signing
 from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, Harness, config_map, pod, run
 from tests.apiserver.kinds.csrs import signing_request
 
+pytestmark = pytest.mark.medium
+
 
 def test_a_put_that_creates_needs_the_verb_create() -> None:
     async def test(api: Harness) -> None:

@@ -15,6 +15,8 @@ from tests.real.crds import cases
 from tests.real.crds.examples import EXAMPLES, INT, create, example, rule
 from tests.real.crds.responses import comparable
 
+pytestmark = pytest.mark.medium
+
 
 @pytest.fixture(scope="module")
 def responses() -> dict[str, list[Object]]:

@@ -13,6 +13,8 @@ from apiserver.storage import codec
 from apiserver.storage.interface import PREFIX
 from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, Harness, pod, run
 
+pytestmark = pytest.mark.medium
+
 MERGE = {"content-type": "application/merge-patch+json"}
 HELD = {"name": "x", "finalizers": ["example.com/hold"]}
 NODES = "/api/v1/nodes"

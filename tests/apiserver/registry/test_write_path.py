@@ -18,6 +18,8 @@ from apiserver.storage.interface import Refused, RevisionMismatch, Stored, Write
 from tests.apiserver.admission.webhooks import register, webhook
 from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, Harness, config_map, pod, run
 
+pytestmark = pytest.mark.medium
+
 DEFAULT = "/api/v1/namespaces/default"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 MERGE = {"content-type": "application/merge-patch+json"}

@@ -12,6 +12,8 @@ import pytest
 from tests.apiserver.harness import PODS, Harness, client_of
 from tests.apiserver.rest import fakekubelet
 
+pytestmark = pytest.mark.medium
+
 
 def unfinished(status: int, text: str, *, hangs: bool) -> Any:
     """A kubelet that sends the start of a body. Then it hangs, or drops the connection."""

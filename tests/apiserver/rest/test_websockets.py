@@ -22,6 +22,8 @@ from tests.apiserver.rest.fakekubelet import with_node
 from tests.kubeclient.loops import eventually
 from tests.support.ports import free_port
 
+pytestmark = pytest.mark.medium
+
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 
 

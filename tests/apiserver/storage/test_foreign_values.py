@@ -11,6 +11,8 @@ from tests.apiserver.extensions.crds import CRDS, until
 from tests.apiserver.harness import Harness, run
 from tests.apiserver.storage.foreignvalues import CASES, CRD, PEARS
 
+pytestmark = pytest.mark.medium
+
 
 @pytest.mark.parametrize("name", CASES)
 def test_it_is_served_as_by_kubernetes(name: str) -> None:

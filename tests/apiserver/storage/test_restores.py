@@ -17,6 +17,8 @@ from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map
 from tests.apiserver.storage.memory import MemoryStore
 from tests.apiserver.storage.restores import CRDS, definition, names, run
 
+pytestmark = pytest.mark.medium
+
 BINDINGS = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings"
 
 

@@ -33,6 +33,8 @@ from tests.apiserver.storage.memory import MemoryStore
 from tests.etcdlite.server import members
 from tests.support.needs import require
 
+pytestmark = pytest.mark.medium
+
 Test = Callable[[Store], Awaitable[None]]
 Runner = Callable[[Test], None]
 KEY = "/registry/configmaps/default/a"

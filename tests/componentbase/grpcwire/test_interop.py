@@ -27,6 +27,8 @@ from pki.profile import Profile, Usage
 from tests.support.polling import poll_async
 from tests.support.ports import free_port
 
+pytestmark = pytest.mark.medium
+
 SIZES = (0, 1, 100, 16_379, 16_380, 70_000, 1_000_000)
 
 

@@ -23,7 +23,7 @@ from hardway.cli.app import main
 from tests.deploy import filefaults
 from tests.deploy.backup.oldcluster import LAST, TOPOLOGY, Old, volumes_of
 
-pytestmark = pytest.mark.needs("root")
+pytestmark = [pytest.mark.medium, pytest.mark.needs("root")]
 
 
 @pytest.fixture

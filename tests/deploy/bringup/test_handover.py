@@ -23,6 +23,8 @@ from tests.deploy.backup.objects import by_hand, volume
 from tests.deploy.filefaults import Fault, Killed
 from tests.deploy.workers import AFTER, BEFORE, Cluster, node, pod
 
+pytestmark = pytest.mark.medium
+
 PROVISIONED, TIED = volume("pvc-a", "worker-0"), by_hand("tied", "/mnt/tied", "worker-0")
 MOVED = {"pvc-a": "worker-2", "tied": "worker-2"}
 
@@ -58,7 +60,6 @@ def _without_the_machine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Non
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
 
 
-@pytest.mark.medium
 def test_a_handover_goes_on_after_any_request(tmp_path: Path) -> None:
     def fail_after(cluster: Cluster, writes: int) -> None:
         if len(cluster.writes) == writes:

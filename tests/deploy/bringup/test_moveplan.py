@@ -24,6 +24,8 @@ from tests.deploy.backup.objects import by_hand, volume
 from tests.deploy.workers import BEFORE, HOSTNAME, Cluster, budget, node, pod
 from tests.support.privatemachine import PrivateMachine
 
+pytestmark = pytest.mark.medium
+
 A, B = volume("pvc-a", "worker-0"), volume("pvc-b", "worker-0")
 ON_OVERLAY = by_hand("tied", "/mnt/tied", "worker-0")
 FAST = {"disk": "fast"}
@@ -305,7 +307,6 @@ def test_a_volume_whose_path_cannot_change_stays(
     )
 
 
-@pytest.mark.medium
 def test_a_path_that_has_files_of_the_machine_is_in_use_everywhere(tmp_path: Path) -> None:
     assert "worker-1: its /usr/bin is in use" in plan_of(
         Cluster(tmp_path, by_hand("bin", "/usr/bin", "worker-0"))
@@ -314,7 +315,6 @@ def test_a_path_that_has_files_of_the_machine_is_in_use_everywhere(tmp_path: Pat
     assert plan_of(Cluster(tmp_path / "other", on_the_machine)) == ONLY_TIED
 
 
-@pytest.mark.medium
 @pytest.mark.parametrize(
     ("path", "has_files", "is_free"),
     [

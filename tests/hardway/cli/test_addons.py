@@ -16,6 +16,8 @@ from deploy.plan.units import ADDONS
 from deploy.topology import TOPOLOGIES, load
 from hardway.cli import app
 
+pytestmark = pytest.mark.medium
+
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 CONTROLLERS = [host.name for host in TOPOLOGY.by_role("controller")]
 PLAIN = "# mine\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: settings}\n"

@@ -12,6 +12,8 @@ from hardway.kind import config, kubeadm
 from hardway.kind.shapes import Only, Unsupported
 from tests.hardway.kind.translated import patches, translate
 
+pytestmark = pytest.mark.medium
+
 SCHEMAS = {
     "Cluster": config.CLUSTER,
     "ClusterConfiguration": kubeadm.CLUSTER,

@@ -87,6 +87,7 @@ def test_the_scenarios_set_every_field_of_the_schema() -> None:
     assert fields.unplayed(SCENARIOS) == {name for names in NOT_PLAYED.values() for name in names.split()}
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("scenario", [s for s in SCENARIOS if s.given.get("quick")], ids=lambda s: s.name)
 def test_on_a_simulated_runtime(play: Callable[..., None], scenario: Scenario) -> None:
     pod = json.loads(json.dumps(scenario.pod("worker-0")).replace(tables.FOREVER, "sleep"))

@@ -23,6 +23,8 @@ from pki import layout
 from pki.certs import chain_flaw, time_flaw
 from tests.support.keys import write_keys
 
+pytestmark = pytest.mark.medium
+
 FILE = TOPOLOGIES / "lab.yaml"
 NOW = datetime.datetime(2026, 1, 1, tzinfo=datetime.UTC)
 
