@@ -1,4 +1,4 @@
-"""The wheel, the sdist and a git URL each install outside the checkout, and run a cluster.
+"""The wheel installs outside the checkout and runs a cluster. The sdist and a git URL give the same wheel.
 
 pip resolves the dependencies as it does for a user, without our lock files.
 """
@@ -13,6 +13,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import zipfile
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -29,76 +30,125 @@ from tests.support import elsewhere
 from tests.support.ports import free_port
 from tests.webui.driving import Page
 
-pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1800), pytest.mark.needs("root", "git", "apt")]
+pytestmark = [
+    pytest.mark.cluster,
+    pytest.mark.minutes(5),
+    pytest.mark.timeout(1800),
+    pytest.mark.needs("root", "git", "apt"),
+]
+WHEEL = f"hardway-{VERSION}-py3-none-any.whl"
 
 
 @pytest.fixture(scope="module")
-def built(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
-    """The argument of pip for each form, and their commit."""
+def tree(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A clone of this checkout, with the wheel and the sdist in `dist`. Its origin is beside it."""
     place = tmp_path_factory.mktemp("built")
-    url, tree = git_url(place / "repository"), place / "tree"
-    run(["git", "clone", str(place / "repository"), str(tree)])
-    subprocess.run([sys.executable, "-m", "hatchling", "build"], cwd=tree, check=True, timeout=600)
-    return {
-        "wheel": str(tree / f"dist/hardway-{VERSION}-py3-none-any.whl"),
-        "sdist": str(tree / f"dist/hardway-{VERSION}.tar.gz"),
-        "git": url,
-        "commit": run(["git", "-C", str(tree), "rev-parse", "HEAD"]).strip(),
-    }
+    git_url(place / "repository")
+    run(["git", "clone", str(place / "repository"), str(place / "tree")])
+    subprocess.run([sys.executable, "-m", "hatchling", "build"], cwd=place / "tree", check=True, timeout=600)
+    return place / "tree"
 
 
-@pytest.mark.parametrize("form", ["wheel", "sdist", "git"])
-def test_it_knows_its_commit_and_passes_the_smoke_test(
-    built: dict[str, str], form: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    foreign = [folder for folder in os.get_exec_path() if not Path(folder).is_relative_to(sys.prefix)]
-    monkeypatch.setenv("PATH", os.pathsep.join(foreign))
-    monkeypatch.chdir("/")
+@pytest.fixture(scope="module")
+def installed(tree: Path) -> Iterator[Path]:
+    """The command `hardway` of an environment that has the wheel, and that every user can read."""
     with tempfile.TemporaryDirectory(prefix="hardway-install-", dir="/var/tmp") as place:
-        run([sys.executable, "-m", "venv", f"{place}/environment"])
-        run([f"{place}/environment/bin/pip", "install", "--quiet", built[form]], timeout=900)
-        hardway = [f"{place}/environment/bin/hardway"]
-        versions = json.loads(run([*hardway, "version", "-o", "json"]))
-        assert (versions["hardway"], versions["commit"]) == (VERSION, built["commit"])
-        run([*hardway, "install-packages"], timeout=900)
-        hardway += ["--topology", str(small_topology(Path(place), form)), "--state", f"{place}/state"]
-        try:
-            run([*hardway, "up"], timeout=600)
-            print(run([*hardway, "smoke"], timeout=600))
-        finally:
-            run([*hardway, "clean"])
-
-
-def use_kind(front: Sequence[str], programs: Path, home: Path) -> None:
-    """Create a cluster, run a pod, and delete the cluster, as the user that `front` switches to."""
-    settings = ["-u", "KUBECONFIG", "-u", "XDG_STATE_HOME", f"HOME={home}", "HARDWAY_OUTSIDE=none"]
-    start = [*front, "env", "-C", str(home), *settings, f"PATH={programs}:/usr/sbin:/usr/bin"]
-    try:
-        print(run([*start, "hardway-kind", "create", "cluster", "--name=wheel"], timeout=600))
-        assert run([*start, "hardway-kind", "get", "clusters"]) == "wheel\n"
-        kubectl = [*start, "kubectl", "--context=kind-wheel"]
-        run([*kubectl, "create", "job", "hello", "--image=busybox", "--", "echo", "it runs"])
-        run([*kubectl, "wait", "job/hello", "--for=condition=Complete", "--timeout=100s"])
-        assert run([*kubectl, "logs", "job/hello"]) == "it runs\n"
-    finally:
-        run([*start, "hardway-kind", "delete", "cluster", "--name=wheel"])
-    assert not any(home.glob(".local/state/hardway/*"))
-    assert "kind-wheel" not in (home / ".kube/config").read_text()
-
-
-def test_the_wheel_stands_in_for_kind_with_and_without_root(built: dict[str, str]) -> None:
-    with tempfile.TemporaryDirectory(prefix="hardway-install-") as place:
-        programs, homes = Path(place, "environment/bin"), [Path(place, name) for name in ("root", "user")]
-        run([sys.executable, "-m", "venv", str(programs.parent)])
-        run([str(programs / "pip"), "install", "--quiet", built["wheel"]], timeout=900)
-        run(["env", "PATH=/usr/sbin:/usr/bin", str(programs / "hardway"), "install-packages"], timeout=900)
         Path(place).chmod(0o755)
-        for home in homes:
-            home.mkdir()
-        os.chown(homes[1], elsewhere.USER, elsewhere.USER)
-        use_kind((), programs, homes[0])
-        with elsewhere.machine() as front:
-            use_kind((*front, *elsewhere.as_user(homes[1])), programs, homes[1])
+        run([sys.executable, "-m", "venv", f"{place}/environment"])
+        run([f"{place}/environment/bin/pip", "install", "--quiet", str(tree / "dist" / WHEEL)], timeout=900)
+        yield Path(place, "environment/bin/hardway")
+
+
+@pytest.fixture(scope="module")
+def with_programs(installed: Path) -> Path:
+    """The same command after `install-packages`, during which the npm registry was down."""
+    command = [*outside_the_checkout(installed), without_npm(), str(installed), "install-packages"]
+    assert "cannot download the libraries" in run(command, timeout=900)
+    return installed
+
+
+@pytest.fixture
+def place() -> Iterator[Path]:
+    with tempfile.TemporaryDirectory(prefix="hardway-install-", dir="/var/tmp") as name:
+        Path(name).chmod(0o755)
+        yield Path(name)
+
+
+def outside_the_checkout(hardway: Path) -> list[str]:
+    """The start of a command line that finds neither our sources, nor programs that others have unpacked."""
+    return ["env", "-C", "/", "PATH=/usr/sbin:/usr/bin", f"XDG_CACHE_HOME={hardway.parents[2]}/cache"]
+
+
+def without_npm() -> str:
+    return f"npm_config_registry=http://127.0.0.1:{free_port()}/"
+
+
+def checksums(wheel: Path) -> dict[str, int]:
+    """The checksum of each file, except for the two that depend on the version of hatchling."""
+    with zipfile.ZipFile(wheel) as archive:
+        files = archive.infolist()
+    return {each.filename: each.CRC for each in files if not each.filename.endswith(("/WHEEL", "/RECORD"))}
+
+
+@pytest.mark.parametrize("form", ["sdist", "git"])
+def test_pip_builds_the_same_wheel_from(form: str, tree: Path, tmp_path: Path) -> None:
+    """One isolated build shows that the build's requirements are complete."""
+    source = {
+        "sdist": [str(tree / f"dist/hardway-{VERSION}.tar.gz")],
+        "git": ["--no-build-isolation", f"git+file://{tree.with_name('repository')}"],
+    }
+    pip = [sys.executable, "-m", "pip", "wheel", "--quiet", "--no-deps", f"--wheel-dir={tmp_path}"]
+    run(["env", "-C", "/", *pip, *source[form]], timeout=900)
+    assert checksums(tmp_path / WHEEL) == checksums(tree / "dist" / WHEEL)
+
+
+def test_it_knows_its_commit(installed: Path, tree: Path) -> None:
+    versions = json.loads(run([*outside_the_checkout(installed), str(installed), "version", "-o", "json"]))
+    commit = run(["git", "-C", str(tree), "rev-parse", "HEAD"]).strip()
+    assert (versions["hardway"], versions["commit"]) == (VERSION, commit)
+
+
+def simulate_as_nobody(hardway: Path, place: Path, line: str, stdin: str = "") -> str:
+    nobody = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups"]
+    alone = ["env", "-i", "-C", "/", "PATH=/nonexistent", "HOME=/nonexistent", f"TMPDIR={place}"]
+    command = [str(hardway), "chaos", "run", "--simulate", *line.split()]
+    with elsewhere.machine() as front:  # the interpreter may be in root's home folder
+        argv = [*front, *nobody, *alone, *command]
+        done = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=600, check=False)
+    print(done.stdout)
+    assert (done.returncode, done.stderr) == (0, "")
+    return done.stdout
+
+
+# This comes before the tests that unpack programs into the environment.
+def test_it_simulates_for_an_ordinary_user_without_any_program(installed: Path, place: Path) -> None:
+    shutil.chown(place, "nobody")
+    text = simulate_as_nobody(installed, place, "maintenance -f -", text_of({"shop": Sample()}))
+    assert "maintenance: passed." in text
+    text = simulate_as_nobody(installed, place, "leader-killed --seed 7")
+    assert re.search(r"(?m)^history: [0-9a-f]{16}$", text)
+    report = Path(text.rpartition("Report: ")[2].strip())
+    assert "This run was simulated" in report.read_text()
+
+
+def test_it_stands_in_for_kind_without_root(with_programs: Path, place: Path) -> None:
+    """`kind/test_action.py` does the same as root."""
+    os.chown(place, elsewhere.USER, elsewhere.USER)
+    settings = ["-u", "KUBECONFIG", "-u", "XDG_STATE_HOME", "HARDWAY_OUTSIDE=none", without_npm()]
+    settings.append(f"PATH={with_programs.parent}:/usr/sbin:/usr/bin")
+    with elsewhere.machine() as front:
+        start = [*front, *elsewhere.as_user(place), "env", "-C", str(place), *settings]
+        try:
+            print(run([*start, "hardway-kind", "create", "cluster", "--name=wheel"], timeout=600))
+            assert run([*start, "hardway-kind", "get", "clusters"]) == "wheel\n"
+            kubectl = [*start, "kubectl", "--context=kind-wheel"]
+            run([*kubectl, "create", "job", "hello", "--image=busybox", "--", "echo", "it runs"])
+            run([*kubectl, "wait", "job/hello", "--for=condition=Complete", "--timeout=100s"])
+            assert run([*kubectl, "logs", "job/hello"]) == "it runs\n"
+        finally:
+            run([*start, "hardway-kind", "delete", "cluster", "--name=wheel"])
+    assert not any(place.glob(".local/state/hardway/*"))
+    assert "kind-wheel" not in (place / ".kube/config").read_text()
 
 
 def lose_network() -> None:
@@ -142,53 +192,18 @@ def use_the_pages(hardway: Sequence[str], kubectl: Sequence[str]) -> None:
 
 
 @pytest.mark.needs("chromedriver", "kubectl")
-def test_after_one_up_the_wheel_serves_the_pages_without_a_network(
-    built: dict[str, str], monkeypatch: pytest.MonkeyPatch
+def test_it_passes_the_smoke_test_and_then_serves_the_pages_without_a_network(
+    with_programs: Path, place: Path
 ) -> None:
-    """The npm registry is down during `install-packages`, so it is `up` that fetches the libraries."""
-    monkeypatch.chdir("/")
-    with tempfile.TemporaryDirectory(prefix="hardway-install-", dir="/var/tmp") as place:
-        run([sys.executable, "-m", "venv", f"{place}/environment"])
-        run([f"{place}/environment/bin/pip", "install", "--quiet", built["wheel"]], timeout=900)
-        monkeypatch.setenv("XDG_CACHE_HOME", f"{place}/cache")
-        hardway = [f"{place}/environment/bin/hardway"]
-        no_registry = ["env", f"npm_config_registry=http://127.0.0.1:{free_port()}/"]
-        assert "cannot download the libraries" in run(
-            [*no_registry, *hardway, "install-packages"], timeout=900
-        )
-        hardway += ["--state", f"{place}/state"]
-        try:
-            said = run([*hardway, "--topology", str(small_topology(Path(place), "pages")), "up"], timeout=600)
-            assert "fetching the libraries of the web pages" in said
-            run([*hardway, "down"])
-            with ThreadPoolExecutor(1, initializer=lose_network) as offline:
-                assert "libraries" not in offline.submit(run, [*hardway, "up"], timeout=600).result()
-                kubectl = ["kubectl", f"--kubeconfig={run([*hardway, 'kubeconfig'], warnings=False).strip()}"]
-                offline.submit(use_the_pages, hardway, kubectl).result()
-        finally:
-            run([*hardway, "clean"])
-
-
-def simulate_as_nobody(place: str, line: str, stdin: str = "") -> str:
-    nobody = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups"]
-    alone = ["env", "-i", "-C", "/", "PATH=/nonexistent", "HOME=/nonexistent", f"TMPDIR={place}"]
-    command = [f"{place}/environment/bin/hardway", "chaos", "run", "--simulate", *line.split()]
-    with elsewhere.machine() as front:  # the interpreter may be in root's home folder
-        argv = [*front, *nobody, *alone, *command]
-        done = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=600, check=False)
-    print(done.stdout)
-    assert (done.returncode, done.stderr) == (0, "")
-    return done.stdout
-
-
-def test_the_wheel_simulates_for_an_ordinary_user_without_any_program(built: dict[str, str]) -> None:
-    with tempfile.TemporaryDirectory(prefix="hardway-install-", dir="/var/tmp") as place:
-        run([sys.executable, "-m", "venv", f"{place}/environment"])
-        run([f"{place}/environment/bin/pip", "install", "--quiet", built["wheel"]], timeout=900)
-        shutil.chown(place, "nobody")
-        text = simulate_as_nobody(place, "maintenance -f -", text_of({"shop": Sample()}))
-        assert "maintenance: passed." in text
-        text = simulate_as_nobody(place, "leader-killed --seed 7")
-        assert re.search(r"(?m)^history: [0-9a-f]{16}$", text)
-        report = Path(text.rpartition("Report: ")[2].strip())
-        assert "This run was simulated" in report.read_text()
+    hardway = [*outside_the_checkout(with_programs), str(with_programs), "--state", f"{place}/state"]
+    try:
+        said = run([*hardway, "--topology", str(small_topology(place, "pages")), "up"], timeout=600)
+        assert "fetching the libraries of the web pages" in said
+        print(run([*hardway, "smoke"], timeout=600))
+        run([*hardway, "down"])
+        with ThreadPoolExecutor(1, initializer=lose_network) as offline:
+            assert "libraries" not in offline.submit(run, [*hardway, "up"], timeout=600).result()
+            kubectl = ["kubectl", f"--kubeconfig={run([*hardway, 'kubeconfig'], warnings=False).strip()}"]
+            offline.submit(use_the_pages, hardway, kubectl).result()
+    finally:
+        run([*hardway, "clean", "--grace-period=0"])
