@@ -1,7 +1,8 @@
 """A newcomer's first day, in a clean clone, with no clean-up between the pages.
 
-The README from top to bottom, with a Secret of the user's. Labs 00 to 12, with a reboot on the way. The part
-"Use", in the same terminal. Then back to the first cluster, whose Secret is still there.
+The user starts the README's cluster and stores a Secret, follows labs 01 to 08, and reboots. The labs resume,
+and the first cluster still has its Secret. Other tests run each page, so only HARDWAY_LONG=1 adds the rest
+of the README, lab 00, labs 09 to 12 and the part "Use".
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from deploy.system import cgroups
 from hardway.labs import course, executor, text
 from hardway.labs.session import Outcome, Session
 from tests.e2e.cluster import run
-from tests.support import readme
+from tests.support import readme, seeds
 
 ROOT = Path(__file__).parents[2]
 TIMEOUT = 900.0
@@ -98,7 +99,8 @@ def machine() -> Iterator[Machine]:
         newcomer = ["env", f"--chdir={clone}", *unset, "PATH=/usr/local/bin:/usr/bin:/usr/sbin:/bin:/sbin"]
         # These are the downloads of `make up` and of the lab "packages". The machine has no way out.
         print(run([*newcomer, "make", ".venv/.system-packages"], timeout=TIMEOUT))
-        run([*newcomer, ".venv/bin/python", "-m", "hardway.labs.programs", "helm"], timeout=TIMEOUT)
+        if seeds.IS_LONG:
+            run([*newcomer, ".venv/bin/python", "-m", "hardway.labs.programs", "helm"], timeout=TIMEOUT)
         made = Machine(clone, home)
         stack.callback(made.power_off)
         yield made
@@ -117,7 +119,8 @@ def succeed(terminal: Session, commands: str) -> str:
 
 
 def follow_the_readme(terminal: Session) -> None:
-    for block in readme.blocks((ROOT / "README.md").read_text()):
+    blocks = readme.blocks((ROOT / "README.md").read_text())
+    for block in blocks if seeds.IS_LONG else blocks[:2]:
         assert not readme.paste(terminal, block, TIMEOUT)
 
 
@@ -161,6 +164,7 @@ def test_the_machine_keeps_its_sockets_when_a_cluster_outside_goes_down(tmp_path
         machine.power_off()
 
 
+@pytest.mark.minutes(5)
 @pytest.mark.timeout(3600)
 @pytest.mark.needs("root", "git", "make", "apt", "openssl")
 def test_the_first_day(machine: Machine) -> None:
@@ -168,8 +172,10 @@ def test_the_first_day(machine: Machine) -> None:
     follow_the_readme(terminal)
     succeed(terminal, f"kubectl create secret generic mine --from-literal=password='{MINE}'")
     keys = {path: path.read_bytes() for path in machine.clone.glob(".state/lab/pki/**/*-key.pem")}
-    follow_lab_00(machine, terminal, labs[0])
-    for lab in (lab for lab in labs[1:] if lab.part in (course.BUILD, course.USE)):
+    if seeds.IS_LONG:
+        follow_lab_00(machine, terminal, labs[0])
+    pages = [lab for lab in labs[1:] if lab.part in (course.BUILD, course.USE)]
+    for lab in pages if seeds.IS_LONG else pages[:REBOOT_AFTER]:
         for block in lab.commands:
             follow(terminal, lab, block)
         if lab is labs[REBOOT_AFTER]:
@@ -186,4 +192,4 @@ def test_the_first_day(machine: Machine) -> None:
     assert base64.b64decode(stored).decode() == MINE
     succeed(terminal, "kubectl rollout status deployment/web --timeout=300s")
     assert keys and keys == {path: path.read_bytes() for path in keys}
-    succeed(terminal, "hardway bare clean\nhardway clean\nhardway --state .state/labs clean")
+    succeed(terminal, "hardway bare clean\nhardway clean --grace-period=0\nhardway --state .state/labs clean")

@@ -1,1 +1,1 @@
-"""The part `fresh`: the README on newly built Debian systems."""
+"""The README on newly built Debian systems."""

@@ -1,6 +1,8 @@
 """An ordinary user with sudo follows the README, unchanged, on a system that has only what it asks for.
 
 The user clones the last commit, so changes that are not committed are not tested.
+The tests of `make test` also run outside this system. So it runs only those that depend on the build of
+Python, and a sample of the others; with HARDWAY_LONG=1, all of them.
 """
 
 from __future__ import annotations
@@ -20,20 +22,30 @@ import pytest
 from deploy.system import cgroups
 from hardway.labs.session import Session, SessionLost
 from tests.fresh import build, login
-from tests.support import readme
+from tests.support import readme, seeds
 from tests.support.needs import ROOT
 
-SUITES = {"debian-13": "trixie", "debian-14": "forky"}
+ABOUT_THE_INTERPRETER = (
+    "tests/componentbase/test_tls_like_go.py",
+    "tests/controllers/test_controllers_cronjob.py",
+    "tests/deploy/test_host_tree.py",
+    "tests/deploy/test_python_image.py",
+    "tests/etcdlite/consensus/test_node.py",  # asyncio's own code must not count as blocking product code
+    "tests/hardway/test_environment.py",
+)
+SAMPLED_FILES = 20
 BLOCK_TIMEOUT = 3600.0
 SAMPLE_SECONDS = 0.1
 CLONE = f"git -c init.defaultBranch=main -c advice.detachedHead=false clone -q {build.BUNDLE} && cd hardway"
 DISCONNECT = f"sudo ip link set {login.INTERFACE} down"
 # `bare up` only warns if a service of a host has failed.
 LOG_IN_TO_A_HOST = readme.Block("hardway bare exec jumpbox -- ssh root@10.240.0.10 hostname", "server")
-# The README names the first three commands in its text. After them, the user can delete the checkout.
-CLEAN_UP = """\
-make down
+# The README names these targets in its text. After them, the user can delete the checkout.
+RESTART_AND_CLEAN_UP = """\
 hardway bare clean
+make down
+sudo make up
+kubectl rollout status deployment/web
 make clean
 git diff --exit-code
 cd && rm -rf hardway
@@ -41,6 +53,7 @@ cd && rm -rf hardway
 
 pytestmark = [
     pytest.mark.cluster,
+    pytest.mark.minutes(8),
     pytest.mark.needs("root", "tun", "apt", "git", "mmdebstrap", "slirp4netns"),
     pytest.mark.timeout(2 * BLOCK_TIMEOUT),
 ]
@@ -89,37 +102,66 @@ def terminal_of(folder: Path) -> Iterator[Session]:
         login.power_off(folder)
 
 
-def follow_the_readme(terminal: Session, page: str) -> list[str]:
+def selected_tests(clone: Path) -> str:
+    """The value of the Makefile's variable ONLY."""
+    files = sorted(str(file.relative_to(clone)) for file in clone.glob("tests/**/test_*.py"))
+    return (
+        ""
+        if seeds.IS_LONG
+        else " ".join(sorted({*ABOUT_THE_INTERPRETER, *seeds.sample(files, SAMPLED_FILES)}))
+    )
+
+
+def follow_the_readme(terminal: Session, page: str, python: str) -> list[str]:
     """Paste every block, even after a failure, since a run takes long. Returns the failures."""
     start, *examples = readme.blocks(page)
     # Only the first block may download.
-    blocks = [start, readme.Block(DISCONNECT), *examples, LOG_IN_TO_A_HOST]
+    interpreter = readme.Block("realpath --relative-base=. .venv/bin/python", python)
+    blocks = [start, readme.Block(DISCONNECT), interpreter, *examples, LOG_IN_TO_A_HOST]
     failures = [failure for block in blocks if (failure := readme.paste(terminal, block, BLOCK_TIMEOUT))]
-    if not failures and (failure := readme.paste(terminal, readme.Block(CLEAN_UP), BLOCK_TIMEOUT)):
+    if not failures and (
+        failure := readme.paste(terminal, readme.Block(RESTART_AND_CLEAN_UP), BLOCK_TIMEOUT)
+    ):
         failures.append(failure)
     return failures
 
 
-@pytest.mark.parametrize("system", SUITES)
-def test_the_readme_works(system: str, capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.parametrize(
+    ("system", "packages", "python"),
+    [
+        pytest.param("trixie", [], ".venv/python/bin/python…", id="debian-13"),
+        pytest.param(
+            "forky",
+            ["python3-venv"],
+            "/usr/bin/python…",
+            id="debian-14",
+            marks=pytest.mark.needs("HARDWAY_LONG=1"),
+        ),
+    ],
+)
+def test_the_readme_works(
+    system: str, packages: list[str], python: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     # pytest's own folder may be in memory, and the system takes several GiB.
     folder = Path(tempfile.mkdtemp(prefix=f"hardway-{system}-", dir="/var/tmp"))
     print(
         f"After a failure, the system stays. To log in: sudo {sys.executable} -m tests.fresh.login {folder}"
     )
-    build.build(SUITES[system], folder / "root")
+    build.build(system, folder / "root", *packages)
     began = time.monotonic()
     with terminal_of(folder) as terminal:
         assert not readme.paste(terminal, readme.Block(CLONE), BLOCK_TIMEOUT)
-        python = terminal.run(f"{build.PYTHON} --version", timeout=BLOCK_TIMEOUT).output.strip()
-        page = (folder / "root/home" / build.USER / "hardway/README.md").read_text()
+        clone = folder / "root/home" / build.USER / "hardway"
+        assert not readme.paste(
+            terminal, readme.Block(f"export ONLY='{selected_tests(clone)}'"), BLOCK_TIMEOUT
+        )
         with contextlib.closing(TmpGauge(folder)) as tmp:
-            failures = follow_the_readme(terminal, page)
+            failures = follow_the_readme(terminal, (clone / "README.md").read_text(), python)
             print(terminal.run("sudo du --max-depth=2 --human-readable /tmp", timeout=BLOCK_TIMEOUT).output)
             left = tmp.used()
     with capsys.disabled():
         print(
-            f"\n{system}, {python}: {(time.monotonic() - began) / 60:.0f} minutes."
+            f"\n{system}: {(time.monotonic() - began) / 60:.0f} minutes."
             f" /tmp held at most {tmp.peak >> 20} MiB, and {left >> 20} MiB at the end."
         )
     if failures:

@@ -13,10 +13,11 @@ import pytest
 
 from deploy.topology.model import loopback_of
 from tests.hardway import tutorial
-from tests.support import pages, readme
+from tests.support import pages, readme, seeds
 from tests.support.needs import ROOT
 from tests.unfriendly.machine import NAME, Machine, clean, unfriendly
 
+pytestmark = [pytest.mark.minutes(3)]
 README = (ROOT / "README.md").read_text()
 EXAMPLES = dict(zip(dict(pages.RUN.findall(README)), readme.blocks(README), strict=True))
 EXPORT = "export KUBECONFIG=$(hardway kubeconfig)"
@@ -57,6 +58,7 @@ def test_the_machine_is_unfriendly(machine: Machine) -> None:
     assert machine.take_requests().keys() == expected
 
 
+@pytest.mark.needs("HARDWAY_LONG=1")  # it starts a cluster as `up` does, with commands like the README's
 def test_lab_00(machine: Machine) -> None:
     machine.sh(shlex.join([sys.executable, "-c", LAB]))
 
@@ -88,7 +90,7 @@ def test_the_examples_of_the_readme(machine: Machine, up: str) -> None:
     problems = []
     with machine.terminal() as terminal:
         terminal.run("\n".join(re.findall(r"export no_proxy=.*", up)), timeout=60)
-        for name in ("kubectl", "request", "chaos", "simulate", "edit"):
+        for name in ("kubectl", "request", *seeds.sample(["chaos", "simulate", "edit"], 1)):
             commands, shown = EXAMPLES[name]
             for old, new in changes.items():
                 commands = commands.replace(old, new)
