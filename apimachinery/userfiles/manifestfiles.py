@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -11,6 +13,8 @@ from apimachinery.userfiles import nodes
 from apimachinery.userfiles.nodes import Invalid, Node
 
 SUFFIXES = (".yaml", ".yml", ".json")
+_SPACE = re.compile(r"[ \t\r\n]*")
+_BACKSLASH_OR_PAIR = re.compile(r"\\\\|\\u[dD][89abAB]\w\w\\u[dD][c-fC-F]\w\w")
 
 
 def in_folder(folder: Path) -> list[Path]:
@@ -30,7 +34,7 @@ def parse(content: bytes, repeated: list[Invalid] | None = None) -> Iterator[Nod
     With `repeated`, such a key is added to that list instead, unless it shows that an object would be lost.
     """
     found: list[Invalid] = []
-    documents = nodes.documents(content, for_api=True, repeated=found)
+    documents = nodes.documents(_json_as_yaml(content), for_api=True, repeated=found)
     for flaw in found:
         if flaw.where in ("apiVersion", "kind"):
             raise Invalid("", f"{flaw}; is a `---` missing between two objects?", flaw.line)
@@ -39,6 +43,29 @@ def parse(content: bytes, repeated: list[Invalid] | None = None) -> Iterator[Nod
     elif found:
         raise found[0]
     return objects(documents)
+
+
+def _json_as_yaml(content: bytes) -> bytes:
+    """Rewrite the JSON that kubectl reads, but YAML does not: objects without `---`, and surrogate pairs.
+
+    Any other content is returned as it is. An object that begins a line keeps its line number.
+    """
+    parts: list[str] = []
+    try:
+        text, end = content.decode("utf-8-sig").rstrip(), 0
+        while end < len(text) and (space := _SPACE.match(text, end)) and text[space.end()] == "{":
+            end = json.JSONDecoder().raw_decode(text, space.end())[1]
+            separator = ("\n" * max(space[0].count("\n"), 1) + "--- ") if parts else space[0]
+            parts.append(separator + text[space.end() : end])
+    except ValueError, RecursionError:
+        return content
+    if not parts or end < len(text):
+        return content
+
+    def as_one_escape(found: re.Match[str]) -> str:
+        return found[0] if found[0] == "\\\\" else f"\\U{ord(json.loads(f'"{found[0]}"')):08x}"
+
+    return _BACKSLASH_OR_PAIR.sub(as_one_escape, "".join(parts)).encode()
 
 
 def objects(documents: Iterable[Node]) -> Iterator[Node]:

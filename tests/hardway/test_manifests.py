@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
@@ -113,6 +114,12 @@ def test_tests_and_chaos_find_the_same_objects(
     of_chaos = [each.obj for each in chaos.read([str(folder)], "default").everything]
     for objects in (manifests.read(folder), of_chaos):
         assert [(each["apiVersion"], each["kind"], each["metadata"]["name"]) for each in objects] == found
+
+
+@pytest.mark.parametrize("separator", ["", " ", "\r\n", "\n\n  "])
+def test_json_objects_need_no_separator(separator: str) -> None:
+    objects = [{"kind": "A", "text": text} for text in ("} {", "\U0001f600", "\\ud83d\\ude00")]
+    assert list(manifests.read(separator.join(map(json.dumps, objects)))) == objects
 
 
 def test_a_missing_separator_loses_no_object(tmp_path: Path) -> None:
