@@ -73,13 +73,16 @@ class Record:
         """The ID of the fault for which this one is a prerequisite, or "" if the user has chosen it."""
         return self.id.rpartition("-")[0]
 
+    @property
+    def settings(self) -> str:
+        return " ".join(f"{name}={_format_value(value)}" for name, value in self.values.items())
+
     def say(self, now: float) -> str:
         """Describe the fault in one line."""
         ends = "until undone" if self.until is None else f"for another {self.until - now:.0f} s"
         if self.until is not None and self.until <= now:
             ends = "expired, but not undone yet"
-        knobs = " ".join(f"{name}={_format_value(value)}" for name, value in self.values.items())
-        return f"{self.id}  {self} {knobs} ({ends})".replace("  (", " (")
+        return f"{self.id}  {self} {self.settings} ({ends})".replace("  (", " (")
 
 
 def _format_value(value: catalogue.Value) -> str:
@@ -220,6 +223,7 @@ def undo(cluster: Cluster, record: Record) -> bool:
     """
     use = _use(cluster, record)
     if use.targets and _path(cluster, record).exists():
+        _check_awake(cluster, record)  # before its turn, in which a failure would let the fault expire
         for other in reversed(recorded(cluster)):
             if overlaps.depends_on(cluster, _use(cluster, other), use):
                 undo(cluster, other)

@@ -183,6 +183,10 @@ def check_runnable(cluster: Cluster, scenarios: Sequence[schema.Scenario]) -> No
             f"chaos: a cluster on machines cannot run scenarios, only the faults {', '.join(machines.UNDO)}"
         )
     _clean_up_killed_runs(cluster)  # their faults and objects would interfere with this run
+    if any(record.fault == "sleep" for record in active.recorded(cluster)):  # its hosts would seem to be down
+        raise ValueError(
+            f"chaos: the fault `sleep` has frozen the cluster; `{hardway('chaos undo')}` ends it"
+        )
     down = [host.name for host in cluster.topology.hosts if not cluster.is_up(host.name)]
     if down:
         raise ValueError(

@@ -338,3 +338,12 @@ def test_a_partition_covers_the_pods_of_a_peer_and_the_router_only_on_request(ho
     peers = [cluster.address("worker-0"), "10.200.0.0/24", cluster.address("worker-1")]
     assert links.addresses(cluster, ["worker-0", "worker-1"], router=False) == peers
     assert links.addresses(cluster, [], router=True) == [str(cluster.topology.network.router.ip)]
+
+
+def test_a_run_names_the_sleep_that_has_frozen_its_hosts(hosts, monkeypatch):
+    asleep = active.Record("a", "sleep", (), {}, 0, None, 0, 0)
+    monkeypatch.setattr(active, "recorded", lambda _: [asleep])
+    monkeypatch.setattr(active, "forget_repaired", lambda _: None)
+    monkeypatch.setattr(type(hosts.cluster), "is_up", lambda *_: False)  # once their listen queues are full
+    with pytest.raises(ValueError, match="the fault `sleep` has frozen the cluster"):
+        commands.check_runnable(hosts.cluster, [])
