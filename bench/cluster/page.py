@@ -8,6 +8,9 @@ Each time runs from the user's action until the page shows the result, including
 from __future__ import annotations
 
 import json
+import os
+import pty
+import select
 import subprocess
 import time
 from collections.abc import Callable
@@ -18,7 +21,7 @@ from bench.harness.load import Row, heading, show
 from deploy import ROOT
 from tests.e2e.manifests import FOREVER, manifest, pod_spec
 from tests.hardway.console.webdriver import ENTER, chromium
-from tests.webui.driving import CONTROL, Page, relay
+from tests.webui.driving import CONTROL, SLOW_CPU, Page, relay
 
 NAMESPACE = "bench-page"
 LINES = 200_000
@@ -37,17 +40,48 @@ def _measure(
     show(Row(name, 1000 * (time.perf_counter() - began), "ms", target, more=False))
 
 
-def _terminal(page: Page) -> None:
-    page.open(f"#/object/pods/{NAMESPACE}/talker?tab=terminal")
-    page.shows("#", within=SCREEN)
-    page.press(f"yes{ENTER}")
-    time.sleep(FLOOD_SECONDS)
-    _measure(
-        f"the prompt after {FLOOD_SECONDS} s of `yes` and Ctrl-C",
-        lambda: page.press("c", holding=CONTROL),
-        lambda: page.until("the prompt", lambda: page.text(SCREEN).rstrip().endswith("#")),
-        2000,
-    )
+def _flood_of_kubectl(kubeconfig: Path) -> float:
+    """Return the milliseconds from Ctrl-C to the prompt in `kubectl exec -it`, without drawing."""
+    master, slave = pty.openpty()
+
+    def read_until(is_done: Callable[[bytes], bool]) -> None:
+        tail = b""
+        while not is_done(tail):
+            if not select.select([master], [], [], running.TIMEOUT)[0]:
+                raise TimeoutError("kubectl has printed no prompt")
+            tail = (tail + os.read(master, 1 << 16))[-100:]
+
+    command = ["kubectl", f"--kubeconfig={kubeconfig}", "-n", NAMESPACE, "exec", "-it", "talker", "--", "sh"]
+    with subprocess.Popen(command, stdin=slave, stdout=slave, stderr=slave) as process:
+        try:
+            read_until(lambda tail: b"#" in tail)
+            os.write(master, b"yes\r")
+            end = time.perf_counter() + FLOOD_SECONDS
+            read_until(lambda _: time.perf_counter() > end)
+            os.write(master, b"\x03")
+            read_until(lambda tail: b"#" in tail)
+            return 1000 * (time.perf_counter() - end)
+        finally:
+            process.kill()
+            os.close(master)
+            os.close(slave)
+
+
+def _terminal(page: Page, kubeconfig: Path) -> None:
+    of_kubectl = _flood_of_kubectl(kubeconfig)
+    show(Row(f"kubectl's prompt after {FLOOD_SECONDS} s of `yes` and Ctrl-C", of_kubectl, "ms", more=False))
+    for name, slowness in (("the page's prompt", 1), ("the same with a sixth of the CPU", SLOW_CPU)):
+        page.open(f"#/object/pods/{NAMESPACE}/talker?tab=terminal")
+        page.shows("#", within=SCREEN)
+        with page.browser.slowed(slowness):
+            page.press(f"yes{ENTER}")
+            time.sleep(FLOOD_SECONDS)
+            _measure(
+                name,
+                lambda: page.press("c", holding=CONTROL),
+                lambda: page.until("the prompt", lambda: page.text(SCREEN).rstrip().endswith("#")),
+                max(2000, 3 * of_kubectl),
+            )
     _measure(
         "a typed letter after that", lambda: page.press("Z"), lambda: page.shows("Z", within=SCREEN), 200
     )
@@ -93,7 +127,7 @@ def _list(page: Page, kubectl: Kubectl) -> None:
     page.click("#filter")
     _measure(
         "filter it, with a pause of 200 ms for typing",
-        lambda: page.press("s1234"),
+        lambda: page.press("s1234", pauses=[0]),
         lambda: page.lists("tbody a", ["s1234"]),
         700,
     )
@@ -117,7 +151,7 @@ def measure(kubeconfig: Path) -> None:
         heading("the web page in Chromium")
         with relay(kubeconfig) as address, chromium() as browser:
             page = Page(browser, address)
-            _terminal(page)
+            _terminal(page, kubeconfig)
             _log(page)
             _list(page, kubectl)
     finally:

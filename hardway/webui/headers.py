@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 from functools import partial
-from urllib.parse import urlsplit
+from urllib.parse import parse_qs, urlsplit
 
 from h11 import InformationalResponse, Request, Response
 
@@ -26,6 +27,7 @@ GUARDS = (
     ("Referrer-Policy", "no-referrer"),
 )
 REPLACED = frozenset({"set-cookie", "connection", "keep-alive", *(name.lower() for name, _ in GUARDS)})
+EXEC = re.compile(r"/api/v1/namespaces/[^/]+/pods/[^/]+/exec")
 
 AnyResponse = Response | InformationalResponse
 
@@ -42,6 +44,13 @@ def path_of(request: Request) -> str:
 def upgrades(request: Request) -> bool:
     """Return True if the request asks for a protocol upgrade, such as to WebSocket."""
     return "upgrade" in value_of(request, "connection").lower() and bool(value_of(request, "upgrade"))
+
+
+def opens_terminal(request: Request) -> bool:
+    """Return True if the request opens a WebSocket to a command with a terminal."""
+    has_tty = parse_qs(request.target.decode().partition("?")[2]).get("tty") == ["true"]
+    is_websocket = upgrades(request) and value_of(request, "upgrade").lower() == "websocket"
+    return request.method == b"GET" and is_websocket and has_tty and bool(EXEC.fullmatch(path_of(request)))
 
 
 def refusal(request: Request) -> str:

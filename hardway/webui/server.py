@@ -1,7 +1,7 @@
 """The web UI's two HTTP servers.
 
-`Static` serves the files, and computes diagnoses and resource totals for objects that the browser posts. It
-has no credentials, and runs in the cluster behind the API server's service proxy.
+`Static` serves the files, reads manifests, and computes diagnoses and resource totals for what the browser
+posts. It has no credentials, and runs in the cluster behind the API server's service proxy.
 
 `Relay` runs on the user's machine. It does the same, and forwards all other requests to the API server with
 the user's credentials, so the web UI has exactly the user's permissions.
@@ -27,12 +27,12 @@ from componentbase.listening import server_address
 from componentbase.portguard import Guard
 from componentbase.tasks import Background, deadline, until_one_returns
 from deploy.advice import hardway, kubectl
-from hardway.webui import explain, files, headers, totals
+from hardway.webui import explain, files, headers, manifests, totals
 from hardway.webui.headers import PAGE
 from kubeclient.transport import Target
 
 CONSOLE_PORT = 8443  # the console's default port
-QUESTIONS = {explain.PATH: explain.respond, totals.PATH: totals.respond}
+QUESTIONS = {explain.PATH: explain.respond, manifests.PATH: manifests.respond, totals.PATH: totals.respond}
 SETTINGS = "settings"  # the path at which the page reads its default namespace and how commands begin
 JSON_HEADERS = {**files.HEADERS, "Content-Type": "application/json"}
 WAIT_TIMEOUT = 60.0
@@ -110,19 +110,43 @@ class Relay(Static):
             cookie = f"{headers.MARK}; Path=/; HttpOnly; SameSite=Strict"
             reply = await self.respond(client, request, path.removeprefix(PAGE), ("Set-Cookie", cookie))
             await reply.send(client, request)
-        else:
-            await self._pass_on(client, request)
+        elif headers.opens_terminal(request):
+            await self._open_terminal(client, request)
+        elif upstream := await self._forward(client, request):
+            with contextlib.closing(upstream.stream):
+                await _join(client, upstream, upgrades=headers.upgrades(request))
 
-    async def _pass_on(self, client: Peer, request: h11.Request) -> None:
+    async def _forward(self, client: Peer, request: h11.Request) -> Peer | None:
+        """Send a request's headers to the API server. If it is unreachable, tell the browser instead."""
+        token = self._target.token() if self._target.token else ""
         try:
             upstream = Peer(h11.CLIENT, await self._connect())
-        except (OSError, TimeoutError) as error:
-            await _unreachable(f"{self._target.server} does not respond: {error}").send(client, request)
-            return
-        with contextlib.closing(upstream.stream):
-            token = self._target.token() if self._target.token else ""
-            await upstream.send(headers.forwarded(request, self._target.server, token))
-            await _join(client, upstream, upgrades=headers.upgrades(request))
+        except OSError as error:
+            cause = str(error) or "it has closed the connection"
+            await _unreachable(f"{self._target.server} does not respond: {cause}").send(client, request)
+            return None
+        await upstream.send(headers.forwarded(request, self._target.server, token))
+        return upstream
+
+    async def _open_terminal(self, client: Peer, request: h11.Request) -> None:
+        """A browser sends GET, which needs the permission `get`. Like kubectl, fall back to POST."""
+        from hardway.webui import terminals  # the add-on has no relay, and no library for WebSockets
+
+        for method in ("GET", "POST"):
+            attempt = h11.Request(method=method, target=request.target, headers=request.headers)
+            if not (upstream := await self._forward(client, attempt)):
+                return
+            with contextlib.closing(upstream.stream):
+                await upstream.send(h11.EndOfMessage())
+                response = await _read_response(upstream)
+                if response.status_code == HTTPStatus.FORBIDDEN and method == "GET":
+                    continue
+                await client.send(headers.guarded(response))
+                if response.status_code == HTTPStatus.SWITCHING_PROTOCOLS:
+                    await terminals.join(client.leave_http(), upstream.leave_http())
+                else:
+                    await _copy_body(upstream, client)
+                return
 
     async def _connect(self) -> RawStream:
         parts = urlsplit(self._target.server)
@@ -139,6 +163,11 @@ async def _read_request(client: Peer) -> h11.Request:
         return await client.request()
 
 
+async def _read_response(upstream: Peer) -> headers.AnyResponse:
+    async with deadline(LONGEST, "read the response headers"):
+        return await upstream.response()
+
+
 async def _respond_to_question(
     client: Peer, request: h11.Request, respond: Callable[[bytes], bytes]
 ) -> Reply:
@@ -147,7 +176,7 @@ async def _respond_to_question(
         return Reply(411, b"the request needs a Content-Length")
     if int(length) > explain.MAX_BODY:
         return Reply(
-            413, f"the objects are larger than {explain.MAX_BODY >> 20} MiB; use `{hardway('why')}`".encode()
+            413, f"the page handles at most {explain.MAX_BODY >> 20} MiB; use the command line".encode()
         )
     body = bytearray()
     async with deadline(WAIT_TIMEOUT, "read the request body"):
@@ -176,8 +205,7 @@ async def _join(client: Peer, upstream: Peer, *, upgrades: bool) -> None:
                 await upstream.stream.write(data)
 
     async def down() -> None:
-        async with deadline(LONGEST, "read the response headers"):
-            response = await upstream.response()
+        response = await _read_response(upstream)
         await client.send(headers.guarded(response))
         if response.status_code != 101:
             await _copy_body(upstream, client)

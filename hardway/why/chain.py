@@ -46,7 +46,7 @@ class Step:
     by: Component
     words: str = ""  # the message that the cluster reported, for example in an event
     advice: str = ""
-    field: str = ""  # the relevant field in the pod's spec
+    field: str = ""  # the relevant field in the object's spec
     log: Log | None = None
     passing: bool = False  # the condition is transient, and should resolve by itself
     silent: str = ""  # the upstream name of a daemon that is not working

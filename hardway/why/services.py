@@ -181,7 +181,7 @@ def _without_pods(cluster: ClusterState, obj: Object) -> Chain:
     nearest = difflib.get_close_matches(pairs(wanted), filter(None, offered), 1, 0)
     words = f"The closest match is pod {offered[nearest[0]]} with {nearest[0]}." if nearest else ""
     words += f" Pod {o.key(matching[0])} matches, but is in another namespace." if matching else ""
-    return [Step(obj, title, by.SLICES, words.strip(), advice)]
+    return [Step(obj, title, by.SLICES, words.strip(), advice, "selector")]
 
 
 def _is_optional(cluster: ClusterState, obj: Object, cause: Chain) -> bool:

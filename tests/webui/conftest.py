@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from collections.abc import Iterator
 
 import pytest
@@ -45,11 +46,11 @@ def browser(cluster: Cluster) -> Iterator[Browser]:
 
 
 @pytest.fixture
-def page(browser: Browser, address: str) -> Iterator[Page]:
-    made = Page(browser, address)
+def page(browser: Browser, address: str, request: pytest.FixtureRequest) -> Iterator[Page]:
+    made = Page(browser, address, random.Random(request.node.name))
     yield made
     faults = made.faults()
-    browser.open("about:blank")
+    made.close()
     assert faults == []
 
 

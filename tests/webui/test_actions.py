@@ -8,7 +8,7 @@ from hardway.testing import Namespace
 from tests.hardway.console.webdriver import ENTER
 from tests.webui.driving import ESCAPE, Page
 from tests.webui.gate import Gate
-from tests.webui.objects import kubectl, made, pod, pod_spec, running_pods, workload
+from tests.webui.objects import as_user, kubectl, made, pod, pod_spec, running_pods, workload
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("chromedriver", "kubectl"), pytest.mark.timeout(300)]
 
@@ -35,6 +35,7 @@ def test_a_drain_tries_again_and_waits_until_the_pods_are_gone(page: Page, names
     page.open(f"#/object/nodes//{node}")
     page.act("Drain")
     page.shows("disruption budget", "Trying again", within="#progress")
+    page.find("dialog button", "Stop draining")
     new_node(namespace)  # the replacement of the first pod can run there
     page.shows("is drained: 2 pods evicted", within="#said")
     assert node not in [each["spec"].get("nodeName") for each in namespace.list("v1", "Pod")]
@@ -66,10 +67,24 @@ def test_revisions_with_the_same_image_can_be_told_apart(page: Page, namespace: 
     page.shows("Revision 3", '"green"', "Revision 2", '"red"', "env: removed", within="dialog")
 
 
-def test_a_second_click_does_nothing(page: Page, namespace: Namespace, gate: Gate) -> None:
+def open_cron_job(page: Page, namespace: Namespace) -> None:
     job = {"spec": {"suspend": True, "template": {"spec": pod_spec(restartPolicy="Never")}}}
     namespace.apply(made("CronJob", "rare", "batch/v1", spec={"schedule": "0 0 29 2 *", "jobTemplate": job}))
     page.open(f"#/object/cronjobs.batch/{namespace.name}/rare")
+
+
+def test_holding_enter_runs_one_job(page: Page, namespace: Namespace) -> None:
+    open_cron_job(page, namespace)
+    page.act("Run now", "Run")
+    page.shows("was created", within="#said")
+    for _ in range(6):
+        page.repeat("Enter", 13, "\r")
+        page.lists("[aria-busy=true]", [])
+    assert (page.browser.all("dialog"), len(namespace.list("batch/v1", "Job"))) == ([], 1)
+
+
+def test_a_second_click_does_nothing(page: Page, namespace: Namespace, gate: Gate) -> None:
+    open_cron_job(page, namespace)
     page.double_click("#actions button", "Run now")
     page.find("dialog")
     assert len(page.browser.all("dialog")) == 1
@@ -91,7 +106,7 @@ def test_a_dialog_closes_on_back_and_on_escape(page: Page, namespace: Namespace)
     page.lists("dialog", [])
     page.press(ENTER)  # the focus is on the button again
     page.find("dialog")
-    page.browser.call("POST", "/back", {})
+    page.back()
     page.lists("dialog", [])
     page.lists("tbody a", ["c"])
 
@@ -101,7 +116,8 @@ def test_delete_waits_for_finalizers_and_spares_a_newer_object(page: Page, names
     namespace.create(made("ConfigMap", "replaced"))
     page.open(f"#/object/configmaps/{namespace.name}/held")
     page.act("Delete")
-    page.shows("It has the finalizers example.com/hold", within="#progress")
+    page.shows("It has the finalizers example.com/hold", "goes on", within="#progress")
+    page.find("dialog button", "Stop waiting")
     namespace.patch(held, {"metadata": {"finalizers": None}})
     page.shows("held is deleted", within="#said")
     page.go(f"#/object/configmaps/{namespace.name}/replaced")
@@ -111,3 +127,48 @@ def test_delete_waits_for_finalizers_and_spares_a_newer_object(page: Page, names
     page.click("dialog [type=submit]")
     page.shows("Could not delete 1 of 1", within="dialog .problem")
     assert namespace.get(newer)["metadata"]["uid"] == newer["metadata"]["uid"]
+
+
+def test_a_drain_evicts_the_other_pods_after_one_failure(page: Page, namespace: Namespace) -> None:
+    node, placement = new_node(namespace)
+    namespace.apply([pod(name, placement) for name in "abc"])
+    running_pods(namespace, 3)
+    kubectl(namespace, "label", "pod/a", "app=twice")
+    for name in ("one", "two"):  # the API refuses to evict a pod that has two budgets
+        kubectl(namespace, "create", "pdb", name, "--selector=app=twice", "--min-available=0")
+    page.open(f"#/object/nodes//{node}")
+    page.click("#actions button", "Drain")
+    page.click("dialog [name='--force']")
+    page.click("dialog [type=submit]")
+    page.shows(f"Could not evict {namespace.name}/a", within="dialog .problem")
+    assert [each["metadata"]["name"] for each in namespace.list("v1", "Pod")] == ["a"]
+
+
+def test_scaling_and_a_terminal_need_only_the_permissions_of_kubectl(
+    page: Page, namespace: Namespace
+) -> None:
+    namespace.apply(workload(exec='{"sh": "hello"}'))
+    [found] = running_pods(namespace)
+    with as_user(
+        page, namespace, "get pods,deployments", "create pods/exec", "patch deployments/scale"
+    ) as limited:
+        limited.open(f"#/object/pods/{namespace.name}/{found['metadata']['name']}?tab=terminal")
+        limited.shows("hello", "The command has exited.")
+        limited.go(f"#/object/deployments.apps/{namespace.name}/shop")
+        limited.click("#actions button", "Scale")
+        assert limited.value("dialog input") == "1"
+        limited.press(f"0{ENTER}")
+        limited.shows("is set to 0 replicas", within="#said")
+
+
+@pytest.mark.parametrize(
+    ("route", "warning"),
+    [
+        ("namespaces//default", "Everything in the namespace"),
+        ("customresourcedefinitions.apiextensions.k8s.io//planets.example.com", "All objects of this kind"),
+    ],
+)
+def test_delete_says_what_else_goes(page: Page, route: str, warning: str) -> None:
+    page.visit(f"#/object/{route}")
+    page.click("#actions button", "Delete")
+    page.shows(warning, within="dialog")

@@ -130,3 +130,10 @@ def test_a_warning_goes_when_its_pod_is_ready_or_deleted(page: Page, namespace: 
     assert "Liveness probe failed" in page.text()
     namespace.delete(gated)
     page.shows("There are no recent warnings.")
+
+
+def test_a_wrong_selector_leads_to_the_editor(page: Page, namespace: Namespace) -> None:
+    namespace.apply([workload(), service("odd", app="shpo")])
+    page.open(f"#/object/services/{namespace.name}/odd")
+    page.click(".cause a", "Edit Service odd")
+    page.until("the cursor on the selector", lambda: page.selection() == "selector:")

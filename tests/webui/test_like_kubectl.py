@@ -123,7 +123,7 @@ def test_an_edit(page: Page, namespace: Namespace, twin: Namespace, name: str) -
         each.create(manifest)
         wait_until_settled(each)
     assert kubectl_edit(twin, f"{resource}/shop", replacements) == is_valid
-    page.open(f"#/object/{resource}/{namespace.name}/shop?tab=yaml")
+    page.visit(f"#/object/{resource}/{namespace.name}/shop?tab=yaml")
     for old, new in replacements:
         page.retype(old, new)
     page.submit()
@@ -154,6 +154,15 @@ MANIFESTS = {
     "a merge key": (COMMENTED + "  labels: &all {a: b}\ndata:\n  <<: *all\n  80: http\n  on: x\n", 1, True),
     "a duplicate key": (COMMENTED + "data: {a: b}\ndata: {c: d}\n", 1, True),
     "tags": (COMMENTED + "data: {a: !!str 1, b: !!binary aGk=}\n", 1, True),
+    "brackets at the key's indentation": (COMMENTED + "  finalizers: [\n  a.b/c,\n  a.b/d\n  ]\n", 1, True),
+    "quotes at the key's indentation": (COMMENTED + 'data:\n  a: "one\n  two"\n', 1, True),
+    "a comment without a space": (COMMENTED + 'data:\n  a: "x"# note\n', 1, True),
+    "JSON with a surrogate pair": (json.dumps(made("ConfigMap", "one", data={"a": "\U0001f600"})), 1, True),
+    "the output of kubectl get": (
+        COMMENTED + "  resourceVersion: '7'\n  uid: x\n  creationTimestamp: '2026-01-01T00:00:00Z'\n",
+        1,
+        True,
+    ),
     "an invalid object between two": (f"# x\n{ONE}\n---\n{ONE.replace('one', 'O_o')}\n---\n{TWO}", 2, False),
     "an unknown field": (COMMENTED + "dta: {}\n", 0, False),
     "an unknown kind": (COMMENTED.replace("ConfigMap", "Map"), 0, False),
@@ -168,7 +177,7 @@ def test_create(page: Page, namespace: Namespace, twin: Namespace, name: str) ->
     text, count, is_valid = MANIFESTS[name]
     done = run_kubectl(twin, "create", "-f", "-", given=text.replace("HERE", twin.name))
     assert (done.returncode == 0) == is_valid, done.stderr
-    page.open(f"#/new?ns={namespace.name}")
+    page.visit(f"#/new?ns={namespace.name}&kind={namespace.name}")  # a draft of its own
     page.retype("", text.replace("HERE", namespace.name))
     page.submit("Create")
     assert (page.text(".problems") == "") == is_valid, page.text(".problems")
@@ -177,7 +186,7 @@ def test_create(page: Page, namespace: Namespace, twin: Namespace, name: str) ->
 
 
 def test_a_corrected_manifest_creates_only_what_is_missing(page: Page, namespace: Namespace) -> None:
-    page.open(f"#/new?ns={namespace.name}")
+    page.visit(f"#/new?ns={namespace.name}&kind={namespace.name}")  # a draft of its own
     page.retype("", f"{ONE}\n{TWO.replace('two', 'T_T')}")
     page.submit("Create")
     page.shows("ConfigMap T_T was not created.", "Line 2: metadata.name")
@@ -185,6 +194,26 @@ def test_a_corrected_manifest_creates_only_what_is_missing(page: Page, namespace
     page.submit("Create")
     page.lists("#created li", ["Created ConfigMap one", "Created ConfigMap two"])
     assert page.text(".problems") == ""
+
+
+@pytest.mark.ci
+def test_created_objects_stay_known_until_the_text_is_replaced(page: Page, namespace: Namespace) -> None:
+    generated = "{apiVersion: v1, kind: Secret, metadata: {generateName: s-}}\n---\n"
+    page.visit(f"#/new?ns={namespace.name}&kind={namespace.name}")  # a draft of its own
+    page.retype("", generated + TWO.replace("two", "T_T"))
+    page.submit("Create")
+    page.click("#created a")
+    page.shows("Details")
+    page.back()
+    page.retype("T_T", "two")
+    for _ in range(2):
+        page.submit("Create")
+        assert (len(page.browser.all("#created li")), len(namespace.list("v1", "Secret"))) == (2, 1)
+    page.shows("already been created")
+    for text in (f"{ONE}\n", generated):
+        page.retype("", text)
+        page.submit("Create")
+    assert (len(page.browser.all("#created li")), len(namespace.list("v1", "Secret"))) == (1, 2)
 
 
 # ---- actions ---------------------------------------------------------------------------------------------
@@ -288,7 +317,7 @@ def test_an_action(page: Page, namespace: Namespace, twin: Namespace, name: str)
     before = stored(namespace, action.resource)
     done = run_kubectl(twin, *action.command.split(), f"{action.resource}/shop")
     assert bool(done.returncode) == bool(action.refusal) and action.refusal in done.stderr
-    page.open(f"#/object/{action.resource}/{namespace.name}/shop")
+    page.visit(f"#/object/{action.resource}/{namespace.name}/shop")
     page.click("#actions button", action.button)
     action.choose(page)
     page.click("dialog [type=submit]")
@@ -302,7 +331,7 @@ def test_an_action(page: Page, namespace: Namespace, twin: Namespace, name: str)
 
 def test_cordon_and_uncordon(page: Page, namespace: Namespace) -> None:
     mine, theirs = (node["metadata"]["name"] for node in namespace.add_nodes(2, taints="test:NoSchedule"))
-    page.open(f"#/object/nodes//{mine}")
+    page.visit(f"#/object/nodes//{mine}")
     for verb, expected in (("Cordon", True), ("Uncordon", None)):
         kubectl(namespace, verb.lower(), theirs)
         page.act(verb)
@@ -341,7 +370,7 @@ def test_drain(page: Page, namespace: Namespace, twin: Namespace, flags: list[st
     mine, theirs = fill_node(namespace), fill_node(twin)
     is_refused = bool(run_kubectl(twin, "drain", theirs, "--ignore-daemonsets", *flags).returncode)
     assert is_refused == (len(flags) < 2)
-    page.open(f"#/object/nodes//{mine}")
+    page.visit(f"#/object/nodes//{mine}")
     page.click("#actions button", "Drain")
     for flag in flags:
         page.click(f"dialog [name='{flag}']")

@@ -6,10 +6,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from hardway.testing import Namespace
+from hardway.testing import Cluster, Namespace
 from tests.hardway.console.webdriver import ENTER
-from tests.webui.driving import DOWN, Page
-from tests.webui.objects import kubectl, made
+from tests.webui.driving import DOWN, SLOW_CPU, Page
+from tests.webui.objects import PLANETS, kubectl, made
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("chromedriver", "kubectl"), pytest.mark.timeout(300)]
 LABELS = {
@@ -120,3 +120,64 @@ def test_the_keyboard_alone_finds_and_opens_an_object(page: Page, namespace: Nam
     page.lists("tbody a", ["x1", "x2"])
     page.press(DOWN * 2 + ENTER)
     page.shows("value of x2")
+
+
+@pytest.mark.parametrize("slowness", [pytest.param(1, marks=pytest.mark.ci), SLOW_CPU])
+def test_the_filter_keeps_every_typed_character(page: Page, namespace: Namespace, slowness: int) -> None:
+    namespace.apply([made("Secret", f"cm-{number}") for number in range(1200, 1260)])
+    page.open(f"#/list/secrets?ns={namespace.name}")
+    page.shows("60 objects")
+    text = "cm-1234 -a-b-c-d"
+    page.click("#filter")
+    with page.browser.slowed(slowness):
+        page.press(text, pauses=range(190, 260))  # so that keys arrive while the list is being filtered
+    assert page.value("#filter") == text
+    page.lists("tbody a", ["cm-1234"])
+    page.click("#menu a", "Secret")
+    page.shows("cm-1259")
+    assert page.value("#filter") == ""
+
+
+def test_the_namespace_box_keeps_what_is_typed_while_the_page_loads(page: Page, namespace: Namespace) -> None:
+    page.open()
+    page.shows("Needs attention")
+    page.fill("#namespace", "kube-")
+    arrive = """return import("./core/route.js").then(async ({ settings }) => {
+        settings.value = { namespace: "late" };
+        await new Promise((resolve) => setTimeout(resolve, 200));
+    })"""
+    page.browser.run(arrive)
+    page.press("system")
+    assert page.value("#namespace") == "kube-system"
+
+
+def test_going_back_keeps_the_order_and_the_length(page: Page, namespace: Namespace) -> None:
+    for number in range(302):
+        namespace.create(made("Secret", f"s{number:03}"))
+    page.open(f"#/list/secrets?ns={namespace.name}")
+    for _ in range(2):
+        page.click("th button", "Name")
+    page.click("button", "Show more")
+    page.click("tbody a", "s301")
+    page.shows("Details")
+    page.back()
+    page.lists("tbody a", [f"s{number:03}" for number in reversed(range(302))])
+
+
+def test_a_new_kind_is_found_and_has_the_columns_of_its_definition(
+    page: Page, cluster: Cluster, namespace: Namespace
+) -> None:
+    columns = (
+        "{name: Age, type: integer, jsonPath: .spec.age}, {name: Seen, type: date, jsonPath: .spec.seen}"
+    )
+    page.open(f"#/?ns={namespace.name}")
+    page.shows("Needs attention")
+    comets = PLANETS.replace("planet", "comet").replace("Planet", "Comet")
+    cluster.install(comets.replace("{name: Mass, type: integer, jsonPath: .spec.mass}", columns))
+    for name, age, hours in (("a", 70, 72), ("b", 8, 9), ("c", 500, 20)):
+        seen = (datetime.now(UTC) - timedelta(hours=hours, minutes=1)).strftime("%Y-%m-%dT%H:%M:%SZ")
+        namespace.create(made("Comet", name, "example.com/v1", spec={"age": age, "seen": seen}))
+    page.fill("#go", f"comet{ENTER}")
+    page.lists("tbody td:nth-child(3)", ["70", "8", "500"])
+    page.click("th button", "Seen")
+    page.lists("tbody td:last-child", ["9h", "20h", "3d"])

@@ -6,6 +6,7 @@ import asyncio
 import os
 import re
 from collections.abc import Awaitable, Callable
+from typing import Any
 
 import httpx
 import pytest
@@ -93,6 +94,22 @@ def test_the_relay_adds_up_the_resources_of_pods() -> None:
         assert response.json() == [{"requests": {"cpu": 0.6}, "limits": {"memory": 1024}}]
         for body in (b"", b"1", b"[1]", b'[{"overhead": {"cpu": "much"}}]', b'[{"overhead": {"cpu": []}}]'):
             assert (await client.post("/ui/totals", content=body)).status_code == 400
+
+    assert relayed(ok, ask) == []
+
+
+def test_the_relay_reads_manifests_with_the_line_of_each_field() -> None:
+    async def ask(client: httpx.AsyncClient) -> None:
+        async def read(text: object) -> Any:
+            return (await client.post("/ui/manifests", json=text)).json()
+
+        assert await read("\na: 1\na:\n- 1e20") == {
+            "objects": [{"value": {"a": [10**20]}, "lines": [2, {"a": [3, [[4]]]}]}],
+            "repeated": [{"line": 3, "message": "a: appears twice, first in line 2"}],
+        }
+        assert (await read("a: 1\nb: c: d"))["invalid"]["line"] == 2
+        for body in (b"", b"{}", b"\xff"):
+            assert (await client.post("/ui/manifests", content=body)).status_code == 400
 
     assert relayed(ok, ask) == []
 

@@ -72,7 +72,8 @@ def test_a_token_that_is_not_valid_is_named(page: Page, namespace: Namespace) ->
     namespace.kubeconfig.write_text(json.dumps(namespace.config("expired")))
     with relay(namespace.kubeconfig) as address:
         Page(page.browser, address).open()
-        page.shows("Unauthorized", within=".forbidden")
+        page.shows("Unauthorized", "may have expired", within=".failed")
+        assert "not allowed" not in page.text()
 
 
 def test_the_namespace_box_says_what_the_page_asks_for(
@@ -136,3 +137,14 @@ def test_all_parts_of_an_object_follow_its_changes(page: Page, namespace: Namesp
     kubectl(namespace, "delete", "deployment/shop")
     page.shows("Deployment shop has been deleted.")
     assert page.browser.all("#view button, .facts") == []
+
+
+@pytest.mark.parametrize("expressions", [[{"key": "a"}], [None], "text"], ids=str)
+def test_an_object_with_a_malformed_selector_has_its_page(
+    page: Page, namespace: Namespace, expressions: object
+) -> None:
+    spec = {"template": {"a": 1}, "selector": {"matchExpressions": expressions}}
+    namespace.create(made("Planet", "odd", "example.com/v1", spec=spec))
+    page.visit(f"#/object/planets.example.com/{namespace.name}/odd")
+    page.shows("matchExpressions", within="[aria-label=Details]")
+    assert page.browser.all(".tabs a") == ["State", "YAML"]

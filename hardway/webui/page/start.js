@@ -7,7 +7,7 @@ import { closeDialog, OpenDialog } from "./actions/dialog.js";
 import { askServer, keepCheckingApi, outage, untilOutage } from "./core/api.js";
 import { byId, discover } from "./core/kinds.js";
 import { route, settings } from "./core/route.js";
-import { announcement, lazy } from "./parts/basics.js";
+import { announcement, Isolated, lazy } from "./parts/basics.js";
 import { Header, Menu } from "./parts/navigation.js";
 import { List } from "./views/list.js";
 import { ObjectView } from "./views/object.js";
@@ -26,8 +26,7 @@ function UnknownKind({ id }) {
     <//>`;
 }
 
-function View() {
-  const { view, parts: [id, namespace = "", name], query } = route.value;
+function View({ view, parts: [id, namespace = "", name], query }) {
   if (view === "new") return html`<${Create} key=${query.kind} />`;
   if (view !== "list" && view !== "object") return html`<${Overview} />`;
   const kind = byId(id);
@@ -57,13 +56,18 @@ function App() {
   const kinds = useLive(polling(readKinds, DISCOVERY_INTERVAL), []);
   // Each view reports its own failures, so the kinds need not be marked as outdated.
   const live = kinds.value ? { value: kinds.value } : kinds;
+  const place = route.value;
   return html`
     <button id="skip" type="button" onClick=${focusView}>Skip to the content</button>
     <${Header} />
     <${Messages} />
     <div id="frame">
       <${Menu} />
-      <main id="view" tabindex="-1"><${Loaded} live=${live} what="the API's kinds">${() => html`<${View} />`}<//></main>
+      <main id="view" tabindex="-1">
+        <${Loaded} live=${live} what="the API's kinds">
+          ${() => html`<${Isolated}><${View} ...${place} /><//>`}
+        <//>
+      </main>
     </div>
     <${OpenDialog} />`;
 }

@@ -39,3 +39,8 @@ export function ActionButton({ action, progress, type = "button", isAvailable = 
 
 export const ActionError = ({ action: { error } }) =>
   error && html`<p class="problem" role="alert"><${Prose} text=${error.message} /></p>`;
+
+// A held Enter key would press whichever button gets the focus next, again and again.
+addEventListener("keydown", (event) => {
+  if (event.repeat && event.key === "Enter" && event.target.closest("button, input")) event.preventDefault();
+});

@@ -10,7 +10,7 @@ const SHORTEST_WAIT = 500;
 const LONGEST_WAIT = 5000;
 const LOADING = Object.freeze({});
 
-export const isForbidden = (error) => error?.code === 401 || error?.code === 403;
+export const isForbidden = (error) => error?.code === 403;
 
 // Calls `source(publish, abort)` again and again until the AbortSignal `abort` fires, and passes each new state
 // to `show`. A source publishes one or more values, and then returns or throws. Failures are retried with a back-off.

@@ -85,17 +85,28 @@ class Browser:
         pressed = [{"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]
         self.call("POST", "/actions", {"actions": [{"type": "key", "id": "keyboard", "actions": pressed}]})
 
+    def devtools(self, command: str, **parameters: object) -> None:
+        """Run a command of Chrome's DevTools protocol."""
+        self.call("POST", "/goog/cdp/execute", {"cmd": command, "params": parameters})
+
+    @contextlib.contextmanager
+    def slowed(self, factor: int) -> Iterator[None]:
+        """Throttle the page's CPU during the block. That keeps a core busy, so the block should be short."""
+        self.devtools("Emulation.setCPUThrottlingRate", rate=factor)
+        try:
+            yield
+        finally:
+            self.devtools("Emulation.setCPUThrottlingRate", rate=1)
+
     @contextlib.contextmanager
     def phone(self, width: int) -> Iterator[None]:
         """Give the window the size of a phone's screen during the block."""
         size = {"width": width, "height": 740, "deviceScaleFactor": 1, "mobile": False}
-        self.call("POST", "/goog/cdp/execute", {"cmd": "Emulation.setDeviceMetricsOverride", "params": size})
+        self.devtools("Emulation.setDeviceMetricsOverride", **size)
         try:
             yield
         finally:
-            self.call(
-                "POST", "/goog/cdp/execute", {"cmd": "Emulation.clearDeviceMetricsOverride", "params": {}}
-            )
+            self.devtools("Emulation.clearDeviceMetricsOverride")
 
     def overflow(self) -> int:
         """Return by how many pixels the page is wider than the window."""

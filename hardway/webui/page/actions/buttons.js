@@ -4,7 +4,7 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { html } from "shared/html.js";
 import { Loaded, polling, useLive } from "shared/live.js";
 import { Age } from "shared/time.js";
-import { read, shorten } from "../core/api.js";
+import { mergePatch, shorten, withQuery } from "../core/api.js";
 import { fullName } from "../core/facts.js";
 import { toJson } from "../core/json.js";
 import { objectPath } from "../core/kinds.js";
@@ -17,6 +17,10 @@ const WITH_ROLLOUTS = ["deployments.apps", "statefulsets.apps", "daemonsets.apps
 const INTERVAL = 3000;
 const MOST_DIFFERENCES = 5;
 const LONGEST_VALUE = 80;
+const ALSO_DELETED = {
+  namespaces: "Everything in the namespace is deleted too.",
+  "customresourcedefinitions.apiextensions.k8s.io": "All objects of this kind are deleted too, in all namespaces.",
+};
 
 // The current number is selected, so that typing replaces it.
 function ReplicasField({ input, scale: { spec, status } }) {
@@ -33,7 +37,11 @@ function ReplicasField({ input, scale: { spec, status } }) {
 }
 
 function ScaleDialog({ kind, object }) {
-  const live = useLive(polling((abort) => read(objectPath(kind, object, "scale"), { abort }), INTERVAL), []);
+  const live = useLive(async (publish) => {
+    // An empty dry run returns the current numbers, and needs only the permission that `kubectl scale` needs.
+    publish((await mergePatch(withQuery(objectPath(kind, object, "scale"), { dryRun: "All" }), {})).object);
+    await new Promise(() => {});
+  }, []);
   const input = useRef();
   return html`
     <${Dialog} title="Scale ${fullName(object)}" verb="Scale" isReady=${Boolean(live.value)}
@@ -111,7 +119,7 @@ export function DeleteDialog({ kind, objects }) {
     : `Delete ${objects.length} ${kind.resource}?`;
   return html`
     <${Dialog} title=${title} verb="Delete" isDangerous act=${(progress) => remove(kind, objects, progress)}>
-      <p>Dependent objects are deleted too.</p>
+      <p>${ALSO_DELETED[kind.id] ?? "Dependent objects are deleted too."}</p>
       ${objects.length > 1 && html`<ul>${objects.map((object) => html`<li>${fullName(object)}</li>`)}</ul>`}
     <//>`;
 }

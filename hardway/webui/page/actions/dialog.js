@@ -28,7 +28,8 @@ function ignoreSecondClick(event) {
 
 // Returns the action and its progress. If the user has closed the dialog, the page announces how far the action got.
 function useDialogAction(act, abort) {
-  const [progress, report] = useState();
+  const [progress, setProgress] = useState();
+  const report = (text, stop) => setProgress({ text, stop });
   const action = useAction(async () => {
     try {
       announce(await act({ abort, report }));
@@ -37,14 +38,15 @@ function useDialogAction(act, abort) {
       if (!abort.aborted) throw error;
       announce(error.message, "busy");
     } finally {
-      report(undefined);
+      setProgress(undefined);
     }
   });
   return { action, progress };
 }
 
 // `act({abort, report})` performs the action, and returns a message about its result. It may call `report` with its
-// progress, and `abort` fires when the user closes the dialog. If the action fails, the dialog stays open.
+// progress, and with a label for the button that closes the dialog, if that stops more than the waiting.
+// `abort` fires when the user closes the dialog. If the action fails, the dialog stays open.
 export function Dialog({ title, verb, act, isDangerous, isReady = true, children }) {
   const element = useRef();
   const closing = useMemo(() => new AbortController(), []);
@@ -66,13 +68,13 @@ export function Dialog({ title, verb, act, isDangerous, isReady = true, children
       <form onSubmit=${submit}>
         <h2>${title}</h2>
         ${children}
-        <div id="progress" role="status">${progress}</div>
+        <div id="progress" role="status">${progress?.text}</div>
         <${ActionError} action=${action} />
         <div class="bar">
           <${ActionButton} type="submit" action=${action} disabled=${!isReady}
             class=${isDangerous ? "danger" : "accent"}>${verb}<//>
           <button type="button" autofocus=${isDangerous} onClick=${closeDialog}>
-            ${action.isRunning ? "Stop waiting" : "Cancel"}
+            ${action.isRunning ? progress?.stop ?? "Stop waiting" : "Cancel"}
           </button>
         </div>
       </form>

@@ -15,6 +15,7 @@ import { setCordoned } from "./operations.js";
 const TOO_MANY_REQUESTS = 429;
 const POLL_INTERVAL = 1000;
 const EVICTION_INTERVAL = 5000;
+const STOP = "Stop draining";
 
 // kubectl refuses to evict these pods unless it gets the flag. Here, the user consents for the pods that are listed.
 const RISKS = [
@@ -57,24 +58,31 @@ async function evict(pod) {
 }
 
 // Evicts pods, tries again for as long as a disruption budget refuses, and waits until all of them are gone.
+// A pod whose eviction fails is left out, and reported at the end.
 async function evictAll(node, pods, { abort, report }) {
+  const failures = [];
   let remaining = pods.map((pod) => ({ pod, due: 0 }));
   while (remaining.length) {
     for (const eviction of remaining.filter(({ due }) => due <= Date.now())) {
       abort.throwIfAborted();
-      eviction.refusal = await evict(eviction.pod);
+      eviction.refusal = await evict(eviction.pod).catch((error) => {
+        failures.push(error.message);
+        remaining = remaining.filter((each) => each !== eviction);
+      });
       eviction.due = eviction.refusal ? Date.now() + EVICTION_INTERVAL : Infinity;
     }
-    report(html`<ul>${remaining.map(({ pod, refusal }) =>
+    report(html`<ul>${failures.map((text) => html`<li class="bad">${text}</li>`)}${remaining.map(({ pod, refusal }) =>
       html`<li>${fullName(pod)}: ${refusal
-        ? `${refusal} Trying again every ${EVICTION_INTERVAL / 1000} seconds.` : "terminating"}</li>`)}</ul>`);
+        ? `${refusal} Trying again every ${EVICTION_INTERVAL / 1000} seconds.` : "terminating"}</li>`)}</ul>`, STOP);
     await pause(POLL_INTERVAL, abort);
     const present = new Set((await readList(podsPath(node), { abort })).map((pod) => pod.metadata.uid));
     remaining = remaining.filter(({ pod }) => present.has(pod.metadata.uid));
   }
+  if (failures.length) throw new Error(`All other pods were evicted.\n${failures.join("\n")}`);
 }
 
 async function drain(kind, node, consents, progress) {
+  progress.report("Cordoning the node…", STOP);
   await setCordoned(kind, node, true);
   const pods = (await readList(podsPath(node))).filter(isEvictable);
   const refusals = pods.flatMap((pod) => risksOf(pod).filter((risk) => !consents.includes(consentKey(risk, pod)))

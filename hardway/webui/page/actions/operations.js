@@ -29,8 +29,8 @@ async function readUnpaused(kind, object, verb) {
   const current = await read(objectPath(kind, object));
   if (!current.spec.paused) return current;
   const { name, namespace } = object.metadata;
-  throw new Error(
-    `Cannot ${verb} a paused Deployment. Run \`${commandLine("kubectl", `rollout resume deployment/${name} -n ${namespace}`)}\` first.`);
+  const resume = commandLine("kubectl", `rollout resume deployment/${name} -n ${namespace}`);
+  throw new Error(`Cannot ${verb} a paused Deployment. Run \`${resume}\` first.`);
 }
 
 // kubectl scale
@@ -120,7 +120,7 @@ async function waitUntilGone(kind, object, { abort, report }) {
     if (current?.metadata.uid !== object.metadata.uid) return;
     const { finalizers } = current.metadata;
     report(`Waiting until ${fullName(object)} is gone.${finalizers
-      ? ` It has the finalizers ${finalizers.join(", ")}.` : ""}`);
+      ? ` It has the finalizers ${finalizers.join(", ")}.` : ""} The deletion goes on if you stop waiting.`);
     await pause(DELETION_POLL_INTERVAL, abort);
   }
 }
@@ -130,7 +130,7 @@ export async function remove(kind, objects, progress) {
   const failures = [];
   for (const [index, object] of objects.entries()) {
     if (progress.abort.aborted) throw new Error(`Stopped after ${index} of ${count(objects.length, "object")}.`);
-    progress.report(`Deleting ${fullName(object)}…`);
+    progress.report(`Deleting ${fullName(object)}…`, index < objects.length - 1 ? "Stop deleting" : undefined);
     const body = { propagationPolicy: "Background", preconditions: { uid: object.metadata.uid } };
     await send(objectPath(kind, object), { method: "DELETE", body }).catch((error) => {
       if (error.code !== NOT_FOUND) failures.push(`${fullName(object)}: ${error.message}`);

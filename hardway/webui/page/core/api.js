@@ -12,12 +12,15 @@ const HEARTBEAT_INTERVAL = 2000;
 const HEARTBEAT_TIMEOUT = 8000;
 const LONGEST_MESSAGE = 600;
 export const FIELD_MANAGER = "hardway-ui";
+const UNAUTHORIZED = 401;
 export const [NOT_FOUND, CONFLICT] = [404, 409];
 
 // An error response of the API. `causes` name the invalid fields.
 export class ApiError extends Error {
   constructor(code, { message, details } = {}) {
-    super(message || `The API server responded with status ${code}.`);
+    super(code === UNAUTHORIZED
+      ? "The API server does not accept the kubeconfig's credentials (Unauthorized). They may have expired."
+      : message || `The API server responded with status ${code}.`);
     this.code = code;
     this.causes = details?.causes ?? [];
   }
@@ -79,11 +82,13 @@ export async function write(path, options) {
 export const mergePatch = (path, body) => write(path, { method: "PATCH", body, type: "application/merge-patch+json" });
 export const jsonPatch = (path, body) => write(path, { method: "PATCH", body, type: "application/json-patch+json" });
 
+export const socketUrl = (path) => location.origin.replace(/^http/, "ws") + ROOT + path;
+
 // Opens a WebSocket, and passes each message to `receive`. `closed` resolves with whether it had been open.
 // Browsers allow only six HTTP requests at a time for all tabs together, but they do not count WebSockets.
 export function connect(path, protocols, receive, abort) {
   abort.throwIfAborted();
-  const socket = new WebSocket(location.origin.replace(/^http/, "ws") + ROOT + path, protocols);
+  const socket = new WebSocket(socketUrl(path), protocols);
   socket.binaryType = "arraybuffer";
   socket.onmessage = ({ data }) => receive(data);
   const closed = new Promise((resolve, reject) => {

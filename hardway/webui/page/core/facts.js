@@ -90,12 +90,15 @@ export function fieldsOf(id, object) {
 }
 
 // Returns the label selector of a workload or a Service as text, or "" if it has none.
+// A custom resource may have anything in that field.
 export function selectorOf({ spec }) {
   if (!isMap(spec?.selector) || !(spec.template || spec.ports || spec.clusterIP)) return "";
   const { matchLabels, matchExpressions } = spec.selector;
+  const isExpression = (each) => typeof each?.operator === "string" && Array.isArray(each.values ?? []);
+  if (matchExpressions && !(Array.isArray(matchExpressions) && matchExpressions.every(isExpression))) return "";
   const labels = matchLabels ?? (matchExpressions ? {} : spec.selector);
-  const expressions = (matchExpressions ?? []).map(({ key, operator, values = [] }) =>
-    ({ Exists: key, DoesNotExist: `!${key}` })[operator] ?? `${key} ${operator.toLowerCase()} (${values.join(",")})`);
+  const expressions = (matchExpressions || []).map(({ key, operator, values }) =>
+    ({ Exists: key, DoesNotExist: `!${key}` })[operator] ?? `${key} ${operator.toLowerCase()} (${values ?? ""})`);
   return [...Object.entries(labels).map(([key, value]) => `${key}=${value}`), ...expressions].join(",");
 }
 

@@ -1,81 +1,66 @@
-// Combines the user's changes to an object with those that others have made meanwhile, field by field. Does no I/O.
+// Puts the user's changes onto an object that others have changed meanwhile, and lists what that overwrites.
+// Does no I/O, and knows no kind.
 //
-// `base` is the object that the user started from, `mine` the edited one, and `theirs` the one that is stored now.
-// A field that is absent is `undefined`.
+// `sides` are three versions of a value: `base` is the one that the user started from, `theirs` the one that is stored
+// now, and `mine` the user's. A field that is absent is `undefined`. Below `depth` levels, a value counts as a whole.
 
 import { equal, isMap, keysOf, own } from "../core/json.js";
 
-// The fields that identify an item in the API's lists. Volume mounts have names too, but these need not be unique.
-const ITEM_KEYS = ["mountPath", "devicePath", "uid", "name", "containerPort", "port", "ip", "type", "topologyKey"];
-
-// Returns a function that identifies the items of these lists, or undefined if they can only be replaced as a whole.
-function identityOf(lists, path) {
-  if (path === "metadata.finalizers") return String;
-  const identifies = (key) => (list) =>
-    list.every((item) => isMap(item) && key in item)
-    && new Set(list.map((item) => String(item[key]))).size === list.length;
-  const key = ITEM_KEYS.find((candidate) => lists.every(identifies(candidate)));
-  return key && ((item) => String(item[key]));
+// Returns the names of a list's items, or undefined unless each has a name of its own.
+function namesOf(list) {
+  const names = Array.isArray(list) && list.map((item) => item?.name);
+  return names && names.every((name) => typeof name === "string") && new Set(names).size === names.length
+    ? names : undefined;
 }
 
-// Returns the order of a combined list's keys, or undefined if both sides have reordered it differently.
-function combineOrder(base, mine, theirs) {
-  const agree = (one, other) =>
-    equal(one.filter((key) => other.includes(key)), other.filter((key) => one.includes(key)));
-  if (!agree(base, mine) && !agree(base, theirs) && !agree(mine, theirs)) return undefined;
-  const [leading, following] = agree(base, mine) ? [theirs, mine] : [mine, theirs];
-  const order = [...leading];
-  following.forEach((key, index) => {
-    if (!order.includes(key)) order.splice(order.indexOf(following[index - 1]) + 1, 0, key);
-  });
-  return order;
+// The parts of a map are its fields, and those of a list are its named items.
+const partOf = (value, key) =>
+  (Array.isArray(value) ? value.find((item) => item?.name === key) : own(isMap(value) ? value : {}, key));
+const narrow = ({ base, mine, theirs }, key) =>
+  ({ base: partOf(base, key), mine: partOf(mine, key), theirs: partOf(theirs, key) });
+
+// Builds a map or a list, like `model`, from its parts.
+function assemble(model, keys, partFor) {
+  const entries = keys.map((key) => [key, partFor(key)]).filter(([, part]) => part !== undefined);
+  return Array.isArray(model) ? entries.map(([, part]) => part) : Object.fromEntries(entries);
 }
 
-function combineMaps(sides, path, decide) {
-  const keys = keysOf(sides.theirs, sides.mine);
-  const fields = keys.map((key) => combine(
-    { base: own(sides.base, key), mine: own(sides.mine, key), theirs: own(sides.theirs, key) },
-    path ? `${path}.${key}` : key, decide));
-  const entries = keys.map((key, index) => [key, fields[index].value]).filter(([, value]) => value !== undefined);
-  return { value: Object.fromEntries(entries), conflicts: fields.flatMap((field) => field.conflicts) };
+// Returns the items of the combined list, unless both sides have added, removed, renamed or moved some.
+function combinedNames(sides) {
+  const [base, mine, theirs] = [sides.base, sides.mine, sides.theirs].map(namesOf);
+  if (!base || !mine || !theirs) return undefined;
+  if (equal(theirs, base) || equal(theirs, mine)) return mine;
+  const losesNoEdit = (name) => theirs.includes(name) || equal(partOf(sides.mine, name), partOf(sides.base, name));
+  return equal(mine, base) && mine.every(losesNoEdit) ? theirs : undefined;
 }
 
-function combineLists(sides, path, decide) {
-  const lists = [sides.base ?? [], sides.mine ?? [], sides.theirs ?? []];
-  const identify = identityOf(lists, path);
-  const order = identify && combineOrder(...lists.map((list) => list.map(identify)));
-  if (!order) return undefined;
-  const items = order.map((key) => {
-    const [base, mine, theirs] = lists.map((list) => list.find((item) => identify(item) === key));
-    return combine({ base, mine, theirs }, `${path}[${key}]`, decide);
-  });
-  const value = items.map((item) => item.value).filter((item) => item !== undefined);
-  return { value, conflicts: items.flatMap((item) => item.conflicts) };
-}
-
-// Combines a map or a list from its parts. Returns undefined if it conflicts as a whole.
-function combineParts(sides, path, decide) {
-  const areAll = (isType) => Object.values(sides).every((side) => side === undefined || isType(side));
-  const combineAll = (areAll(isMap) && combineMaps) || (areAll(Array.isArray) && combineLists);
-  if (!combineAll) return undefined;
-  if (sides.mine !== undefined && sides.theirs !== undefined) return combineAll(sides, path, decide);
-  // The API drops a map or a list when its last entry is removed, so the other side's new entries still belong there.
-  // If one side has removed an item of a list, or an entry that the other has changed, the user must decide.
-  const combined = !path.endsWith("]") && combineAll(sides, path, () => undefined);
-  return combined && !combined.conflicts.length ? combined : undefined;
-}
-
-// Returns `{value, conflicts}`. A conflict is `{path, base, mine, theirs}`, for a field that both sides have changed.
-// `decide(conflict)` returns "mine" or "theirs" if the user has already resolved it.
-export function combine(sides, path = "", decide = () => undefined) {
+// Returns `theirs` with all of the user's changes. Wherever the two collide, the user's value wins.
+export function overlay(sides, depth = Infinity) {
   const { base, mine, theirs } = sides;
-  if (equal(mine, base) || equal(mine, theirs)) return { value: theirs, conflicts: [] };
-  if (equal(theirs, base)) return { value: mine, conflicts: [] };
-  const combined = combineParts(sides, path, decide);
-  if (combined) return combined;
-  const conflict = { path, ...sides };
-  const side = decide(conflict);
-  return side ? { value: sides[side], conflicts: [] } : { value: theirs, conflicts: [conflict] };
+  if (equal(mine, base)) return theirs;
+  const keys = depth > 0 && (isMap(mine) && isMap(theirs) ? keysOf(theirs, mine) : combinedNames(sides));
+  return keys ? assemble(mine, keys, (key) => overlay(narrow(sides, key), depth - 1)) : mine;
+}
+
+// Returns the places in which `mine` differs from `theirs`, each as `{keys, path, base, mine, theirs, isConflict}`.
+// It is a conflict if `mine` lacks something that the other side has changed.
+export function differences(sides, depth = Infinity, keys = [], path = "") {
+  const { base, mine, theirs } = sides;
+  if (equal(mine, theirs)) return [];
+  const areMaps = isMap(mine) && isMap(theirs);
+  const parts = depth > 0 && (areMaps ? keysOf(theirs, mine) : equal(namesOf(mine), namesOf(theirs)) && namesOf(mine));
+  if (!parts) {
+    return [{ keys, path, ...sides, isConflict: !equal(overlay({ base, mine: theirs, theirs: mine }), mine) }];
+  }
+  const pathOf = (key) => (areMaps ? `${path}${path && "."}${key}` : `${path}[${key}]`);
+  return parts.flatMap((key) => differences(narrow(sides, key), depth - 1, [...keys, key], pathOf(key)));
+}
+
+// Returns a copy of `value` in which the part at the `keys` of a difference is replaced.
+export function withPart(value, [key, ...rest], part) {
+  if (key === undefined) return part;
+  return assemble(value, namesOf(value) ?? keysOf(value, { [key]: true }),
+    (each) => (each === key ? withPart(partOf(value, key), rest, part) : partOf(value, each)));
 }
 
 // Returns the JSON patch (RFC 6902) that turns one value into another.

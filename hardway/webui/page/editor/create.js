@@ -1,16 +1,16 @@
 // The view "Create", which creates the objects of a manifest as `kubectl create -f` does.
 
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect } from "preact/hooks";
 import { ActionButton, useAction } from "shared/action.js";
 import { html } from "shared/html.js";
-import { write } from "../core/api.js";
-import { equal } from "../core/json.js";
-import { byId, byKind, discover, pathOf } from "../core/kinds.js";
+import { find, write } from "../core/api.js";
+import { equal, without } from "../core/json.js";
+import { byId, byKind, discover, objectPath, pathOf } from "../core/kinds.js";
 import { namespace, route } from "../core/route.js";
 import { ObjectLink, useTitle } from "../parts/basics.js";
 import { useDraft } from "./draft.js";
-import { Editor, locate } from "./editor.js";
-import { ManifestError, objectsOf, parseDocuments, rangeOf } from "./manifests.js";
+import { Editor } from "./editor.js";
+import { lineOf, locate, ManifestError, parse } from "./manifests.js";
 
 const EXAMPLE = `apiVersion: apps/v1
 kind: Deployment
@@ -37,62 +37,64 @@ function templateFor(kind) {
   return `apiVersion: ${kind.apiVersion}\nkind: ${kind.kind}\nmetadata:\n  name: \n`;
 }
 
-async function kindOf({ value: { apiVersion, kind }, node }) {
-  const refusal = (message) => new ManifestError("An object was not created.", [{ ...rangeOf(node, "kind"), message }]);
+async function kindOf({ value: { apiVersion, kind }, lines }) {
+  const refusal = (message) =>
+    new ManifestError("An object was not created.", [{ line: lineOf(lines, "kind"), message }]);
   if (typeof apiVersion !== "string" || !kind) throw refusal("Each object needs an apiVersion and a kind.");
   if (!byKind(apiVersion, kind)) await discover();  // its definition may be new
   if (!byKind(apiVersion, kind)) throw refusal(`The API has no kind ${kind} in ${apiVersion}.`);
   return { ...byKind(apiVersion, kind), apiVersion };
 }
 
-async function create(manifest, defaultNamespace) {
+async function create(manifest, place) {
   const kind = await kindOf(manifest);
-  const { name, generateName, namespace: own } = manifest.value.metadata ?? {};
+  const { value, lines } = manifest;
+  // As kubectl does, so that the output of `kubectl get` can be created again.
+  const body = { ...value, metadata: without(value.metadata, ["resourceVersion"]) };
   try {
-    return { kind, ...await write(pathOf(kind, own || defaultNamespace), { method: "POST", body: manifest.value }) };
+    return { value, place, kind, ...await write(pathOf(kind, place), { method: "POST", body }) };
   } catch (error) {
-    const subject = `${kind.kind} ${name ?? generateName ?? "without a name"}`;
-    throw locate(error, manifest.node,
+    const subject = `${kind.kind} ${body.metadata.name ?? body.metadata.generateName ?? "without a name"}`;
+    throw locate(error, lines,
       error.code < 500 ? `${subject} was not created.` : `Creating ${subject} was not confirmed.`);
   }
 }
 
-// Like kubectl, this continues after an error. `done` lists the manifests that an earlier attempt has created.
+// An object that the user may not read counts as present.
+const isGone = ({ kind, object }) => find(objectPath(kind, object)).then((found) => !found, () => false);
+
+// Like kubectl, this continues after an error. The signal `created` lists the objects of earlier attempts.
 // They are skipped, so that the user can correct the others and try again.
-async function createAll(text, defaultNamespace, done, report) {
-  const manifests = parseDocuments(text, { uniqueKeys: false }).flatMap(objectsOf);
-  if (!manifests.length) throw new Error("The text contains no objects.");
-  const [earlier, errors] = [[...done], []];
-  for (const manifest of manifests) {
-    const request = [defaultNamespace, manifest.value];
-    const index = earlier.findIndex((each) => equal(each, request));
-    if (index >= 0) {
-      earlier.splice(index, 1);
-      continue;
-    }
+async function createAll(text, defaultNamespace, created) {
+  const { objects } = await parse(text).catch((error) => { throw locate(error, [1], "Nothing was created."); });
+  if (!objects.length) throw new Error("The text contains no objects.");
+  const placeOf = ({ value }) => value.metadata?.namespace || defaultNamespace;
+  const isFrom = (manifest) => ({ value, place }) => place === placeOf(manifest) && equal(value, manifest.value);
+  if (!objects.some((manifest) => created.value.some(isFrom(manifest)))) created.value = [];  // it is another text
+  const [before, unmatched, errors] = [created.value, new Set(created.value), []];
+  for (const manifest of objects) {
+    const earlier = [...unmatched].find(isFrom(manifest));
+    if (unmatched.delete(earlier) && !await isGone(earlier)) continue;
     try {
-      report(await create(manifest, defaultNamespace));
-      done.push(request);
+      const result = await create(manifest, placeOf(manifest));
+      created.value = [...created.value.filter((each) => each !== earlier), result];
     } catch (error) {
       errors.push(error);
     }
   }
   if (errors.length) throw new AggregateError(errors);
+  if (created.value === before) throw new Error("All objects of this text have already been created.");
 }
 
 export function Create() {
   useTitle("Create");
   const wanted = route.value.query.kind;
   const draft = useDraft(`new ${wanted}`, () => templateFor(byId(wanted)));
-  const [created, setCreated] = useState([]);
-  const done = useRef([]);
   const defaultNamespace = namespace.value || "default";
   const action = useAction(async () => {
     const text = draft.text.peek();
-    if (!done.current.length) setCreated([]);
-    await createAll(text, defaultNamespace, done.current, (result) => setCreated((earlier) => [...earlier, result]));
-    done.current = [];
-    draft.base.value = text;
+    await createAll(text, defaultNamespace, draft.created);
+    draft.markSaved(text, text);
   });
   useEffect(() => draft.view?.focus(), [draft]);
   const item = ({ kind, object, warnings }) => html`
@@ -106,6 +108,6 @@ export function Create() {
       <${ActionButton} action=${action} progress="Creating…" class="accent" title="Ctrl+S">Create<//>
     </div>
     <p class="legend">Objects that name no namespace are created in <strong>${defaultNamespace}</strong>.</p>
-    <ul id="created" class="plain" aria-live="polite">${created.map(item)}</ul>
+    <ul id="created" class="plain" aria-live="polite">${draft.created.value.map(item)}</ul>
     <${Editor} draft=${draft} action=${action} />`;
 }

@@ -3,23 +3,11 @@
 import { EditorView } from "@codemirror/view";
 import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
 import { html, Prose } from "shared/html.js";
-import { shorten } from "../core/api.js";
-import { causesOf, ManifestError, rangeOf } from "./manifests.js";
-
-const LONGEST_CAUSE = 200;  // the API quotes a whole pod template if it cannot be changed
-
-// Converts an error of the API into one that points to the fields of the document `node`.
-export function locate(error, node, title) {
-  const places = causesOf(error, node)
-    .map(({ field, message }) =>
-      ({ ...rangeOf(node, field), message: `${field}: ${shorten(message, LONGEST_CAUSE)}` }));
-  return new ManifestError(places.length ? title : `${title} ${shorten(error.message)}`, places);
-}
 
 function Problem({ draft, error }) {
-  const item = (place) => html`
-    <li><button type="button" class="link" onClick=${() => draft.select(place)}>
-      Line ${draft.lineOf(place)}: ${place.message}
+  const item = ({ line, message }) => html`
+    <li><button type="button" class="link" onClick=${() => draft.select(line)}>
+      Line ${line || 1}: <${Prose} text=${message} />
     </button></li>`;
   return html`
     <div class="problems" role="alert">
@@ -44,7 +32,7 @@ export function Editor({ draft, action }) {
   function saveOnCtrlS(event) {
     if (!(event.ctrlKey || event.metaKey) || event.key !== "s") return;
     event.preventDefault();
-    action.run();
+    if (!event.repeat) action.run();  // holding the keys must not confirm what the first save shows
   }
   return html`
     <div>${errors.map((error) => html`<${Problem} draft=${draft} error=${error} />`)}</div>

@@ -1,6 +1,6 @@
 // The CodeMirror extensions that the editor and the log have in common. The colours are in style.css.
 
-import { search, searchKeymap } from "@codemirror/search";
+import { openSearchPanel, search, searchKeymap } from "@codemirror/search";
 import { drawSelection, EditorView, highlightSpecialChars, keymap } from "@codemirror/view";
 import { nonce } from "shared/html.js";
 
@@ -9,7 +9,13 @@ export const commonExtensions = (label) => [
   EditorView.contentAttributes.of({ "aria-label": label, tabindex: "0" }),
   highlightSpecialChars(),
   drawSelection(),
-  // Only the visible lines are in the document, so the browser's own search would miss the others.
   search({ top: true }),
   keymap.of(searchKeymap),
 ];
+
+// Only the visible lines are in the document, so the browser's own search would miss the others.
+addEventListener("keydown", (event) => {
+  if (!(event.ctrlKey || event.metaKey) || event.key !== "f" || event.defaultPrevented) return;
+  const element = [...document.querySelectorAll(".cm-editor")].find((each) => each.checkVisibility());
+  if (element && openSearchPanel(EditorView.findFromDOM(element))) event.preventDefault();
+});

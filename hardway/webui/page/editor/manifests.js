@@ -1,37 +1,31 @@
-// Reads and writes manifests with the `yaml` package, by the rules of the Go library that kubectl uses. Does no I/O.
+// Writes manifests, has the page's server read them, and finds the lines that the API's errors are about.
 
-import { isMap, isSeq, parseAllDocuments, stringify } from "yaml";
+import { stringify } from "yaml";
+import { askServer, shorten } from "../core/api.js";
 
-const scalar = (name, test, resolve) => ({ tag: `tag:yaml.org,2002:${name}`, default: true, test, resolve });
-
-function integerOf(text) {
-  const digits = text.replace(/^[-+]|_/g, "").replace(/^0(?=[0-7]+$)/, "0o");
-  const value = text.startsWith("-") ? -BigInt(digits) : BigInt(digits);
-  return Number.isSafeInteger(Number(value)) ? Number(value) : value;
-}
-
-// As in YAML 1.1, `yes` is true and `0644` is octal. Unlike there, `2024-01-01` and `22:22` are strings.
-const SCALARS = [
-  scalar("bool", /^(?:y|Y|yes|Yes|YES|true|True|TRUE|on|On|ON)$/, () => true),
-  scalar("bool", /^(?:n|N|no|No|NO|false|False|FALSE|off|Off|OFF)$/, () => false),
-  scalar("int", /^[-+]?(?:0[xX][\da-fA-F][\da-fA-F_]*|0[bB][01][01_]*|0[oO][0-7][0-7_]*|\d[\d_]*)$/, integerOf),
-  scalar("float", /^[-+]?(?:\.\d+|\d[\d_]*(?:\.[\d_]*)?)(?:[eE][-+]?\d+)?$/,
-    (text) => Number(text.replaceAll("_", ""))),
-];
-const BINARY = {
-  tag: "tag:yaml.org,2002:binary",
-  resolve: (base64) => new TextDecoder().decode(Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0))),
+const LONGEST_CAUSE = 200;
+// The reader follows YAML 1.1, in which these need not be strings.
+const WORD = /^(?:y|yes|true|on|n|no|false|off|<<|[-+]?\.(?:inf|nan))$/i;
+const NUMBER = /^[-+.]*\d*(?:\.?\d*(?:e[-+]?\d+)?|[xob][\da-f]+)$/i;
+const isAmbiguous = (text) => WORD.test(text) || (/^[-+.\d]/.test(text) && NUMBER.test(text.replaceAll("_", "")));
+// YAML 1.1 takes some of these characters for line breaks, and refuses the others.
+const UNSAFE = /[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]/g;
+const escape = (letter) => `\\u${letter.charCodeAt(0).toString(16).padStart(4, "0")}`;
+// The library also loses white space at the start of a block.
+const QUOTED = {
+  tag: "tag:yaml.org,2002:str",
+  default: true,
+  identify: (value) => typeof value === "string" && (isAmbiguous(value) || /^\s/.test(value) || value.match(UNSAFE)),
+  stringify: ({ value }) => JSON.stringify(value).replace(UNSAFE, escape),
 };
-const READING = { schema: "failsafe", customTags: ["null", BINARY, ...SCALARS], merge: true, prettyErrors: false };
 const WRITING = {
-  compat: SCALARS.concat(scalar("merge", /^<<$/)),  // strings that look like these are quoted
+  customTags: (tags) => [QUOTED, ...tags],
   sortMapEntries: true, indentSeq: false, lineWidth: 0, aliasDuplicateObjects: false,
 };
-const MOST_ALIASES = 10_000;
 
 export const toYaml = (value) => stringify(value, WRITING);
 
-// An error in the text of a manifest. Each of `places` is `{from, to, message}`.
+// An error in the text of a manifest. Each of `places` is `{line, message}`.
 export class ManifestError extends Error {
   constructor(message, places = []) {
     super(message);
@@ -39,68 +33,48 @@ export class ManifestError extends Error {
   }
 }
 
-// kubectl also accepts JSON objects that follow each other without `---`.
-// Returns a text for each of them, with spaces in front so that positions stay the same.
-function splitJson(text) {
-  if (!/^\s*\{\s*"/.test(text)) return [text];
-  const gaps = [...text.matchAll(/"(?:[^"\\]|\\.)*"|\}(?=\s*\{)/g)].filter(([token]) => token === "}");
-  const starts = [0, ...gaps.map(({ index }) => index + 1)];
-  return starts.map((start, at) => " ".repeat(start) + text.slice(start, starts[at + 1]));
+// Returns the objects of a text, each as `{value, lines}`, and the places of the keys that it repeats.
+export async function parse(text) {
+  const { objects, repeated, invalid } = await askServer("manifests", { method: "POST", body: text || " " });
+  if (invalid) throw new ManifestError("The text is not a valid manifest.", [invalid]);
+  return { objects, repeated };
 }
 
-// Returns the documents of a text that are not empty, each as `{value, node}`. Throws ManifestError.
-export function parseDocuments(text, { uniqueKeys = true } = {}) {
-  const documents = splitJson(text).flatMap((part) => parseAllDocuments(part, { ...READING, uniqueKeys }));
-  const [error] = documents.flatMap((document) => document.errors);
-  if (error) {
-    const [from, to] = error.pos.map((position) => Math.min(position, text.length));
-    throw new ManifestError("The text is not valid YAML.", [{ from, to, message: error.message }]);
-  }
-  return documents
-    .map((document) => ({ value: document.toJS({ maxAliasCount: MOST_ALIASES }), node: document.contents }))
-    .filter(({ value }) => value !== null);
-}
-
-// Returns the objects that a document describes. Those of a list, such as `kind: List`, are its items.
-export function objectsOf({ value, node }) {
-  if (!Array.isArray(value?.items) || !String(value.kind).endsWith("List")) return [{ value, node }];
-  const inherited = value.kind === "List"
-    ? {}
-    : { apiVersion: value.apiVersion, kind: value.kind.slice(0, -"List".length) };
-  return value.items.flatMap((item, index) =>
-    objectsOf({ value: { ...inherited, ...item }, node: node.getIn?.(["items", index], true) ?? node }));
-}
-
-// ---- finding the fields that the API's messages name -------------------------------------------
-
-// Yields each field's path, such as spec.containers[0].image, with the range of its value, or of its key
-// if it has children.
-function* fieldsOf(node, prefix = "") {
-  for (const [index, item] of (isMap(node) || isSeq(node) ? node.items : []).entries()) {
-    const [path, value] = isSeq(node) ? [`${prefix}[${index}]`, item] : [`${prefix}.${item.key}`, item.value];
-    const hasChildren = isMap(value) || isSeq(value);
-    const [from, to] = ((hasChildren || !value) && item.key?.range) || (value ?? node).range;
-    yield { path: path.replace(/^\./, ""), from, to: hasChildren && isSeq(node) ? from : to };
-    yield* fieldsOf(value, path);
+// Yields the line of each field with its path, such as spec.containers[0].image.
+function* fieldsOf([, children = {}], prefix = "") {
+  for (const [key, child] of Object.entries(children)) {
+    const path = Array.isArray(children) ? `${prefix}[${key}]` : `${prefix}${prefix && "."}${key}`;
+    yield { path, line: child[0] };
+    yield* fieldsOf(child, path);
   }
 }
 
-// Returns the range of a field, or else of the nearest field that encloses it. The API writes map keys as `data[key]`.
-export function rangeOf(node, field) {
+// Returns the line of a field, or else of the nearest field that encloses it. The API writes map keys as `data[key]`.
+export function lineOf(lines, field) {
   const wanted = field.replace(/\[(?!\d+\])([^\]]*)\]/g, ".$1");
   const encloses = ({ path }) => wanted === path || wanted.startsWith(`${path}.`) || wanted.startsWith(`${path}[`);
-  const { from, to } = [...fieldsOf(node)].findLast(encloses) ?? { from: node.range[0], to: node.range[0] };
-  return { from, to };
+  return [...fieldsOf(lines)].findLast(encloses)?.line ?? lines[0];
 }
 
 // Returns the fields that an error of the API is about, each as `{field, message}`.
-export function causesOf({ message, causes = [] }, node) {
+function causesOf({ message, causes = [] }, lines) {
   const unknown = [...message.matchAll(/unknown field \\?"([^"\\]+)/g)]
     .map(([, field]) => ({ field, message: "This kind has no such field." }));
   const [, mistyped, type] = /Go struct field \w*\.(\S+) of type (\S+)/.exec(message) ?? [];
   // That message leaves out the indexes of lists.
-  const wrongTypes = [...fieldsOf(node)].filter(({ path }) => path.replace(/\[\d+\]/g, "") === mistyped)
+  const wrongTypes = [...fieldsOf(lines)].filter(({ path }) => path.replace(/\[\d+\]/g, "") === mistyped)
     .map(({ path }) => ({ field: path, message: `The value must have the type ${type}.` }));
   const named = [...unknown, ...wrongTypes];
-  return named.length ? named : causes.filter((cause) => cause.field);
+  return named.length ? named : causes.filter(({ field }) => field && field !== "patch");
+}
+
+// The API quotes a whole map or list that it refuses, and the whole object if it cannot decode it.
+const withoutJson = (message) => message.replace(/(?:patch: )?Invalid value: "?[\w.]*[{[].*[}\]]"?: /s, "");
+
+// Converts an error of the API into one that points to the `lines` of an object.
+export function locate(error, lines, title) {
+  const places = error.places ?? causesOf(error, lines).map(({ field, message }) =>
+    ({ line: lineOf(lines, field), message: `${field}: ${shorten(withoutJson(message), LONGEST_CAUSE)}` }));
+  const isExplained = places.length > 0 && !error.places;
+  return new ManifestError(isExplained ? title : `${title} ${shorten(withoutJson(error.message))}`, places);
 }

@@ -1,6 +1,7 @@
 // Holds the lines of several containers' logs. Does no I/O.
 //
-// A line is `{source, time, text}`. The API puts the time in front of each line, in a format that sorts as text.
+// A line is `{source, run, time, text}`. `run` identifies the run of the container that has written it.
+// The API puts the time in front of each line, in a format that sorts as text.
 
 const MOST_LINES = 500_000;
 const MOST_CHARACTERS = 64 << 20;
@@ -11,9 +12,11 @@ const ESCAPE_SEQUENCE = /\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\
 // Removes terminal escape sequences, and shows what a carriage return would overwrite as a line of its own.
 export const readable = (text) => text.replace(ESCAPE_SEQUENCE, "").replace(/\r+$/gm, "").replaceAll("\r", "\n");
 
-function lineOf(source, raw) {
-  const [time = ""] = /^\d{4}-\d\d-\d\dT\S+(?= )/.exec(raw) ?? [];
-  return { source, time, text: time ? raw.slice(time.length + 1) : raw };
+export const timeOf = (raw) => /^\d{4}-\d\d-\d\dT\S+(?= )/.exec(raw)?.[0] ?? "";
+
+function lineOf(source, run, raw) {
+  const time = timeOf(raw);
+  return { source, run, time, text: time ? raw.slice(time.length + 1) : raw };
 }
 
 export const byTime = (one, other) => (one.time < other.time ? -1 : Number(one.time > other.time));
@@ -24,7 +27,7 @@ export class LogBuffer {
   generation = 0;  // changes whenever lines are removed
   sources = new Set();
   #characters = 0;
-  #unfinished = new Map();  // for each source, the text after its last line break
+  #unfinished = new Map();  // for each source, its run and the text after its last line break
 
   constructor(onChange) {
     this.onChange = onChange;
@@ -32,20 +35,20 @@ export class LogBuffer {
 
   // A container may exit without ending its last line.
   get unfinishedLines() {
-    return [...this.#unfinished].filter(([, raw]) => raw).map(([source, raw]) => lineOf(source, raw));
+    return [...this.#unfinished].filter(([, { raw }]) => raw).map(([source, { run, raw }]) => lineOf(source, run, raw));
   }
 
   // Returns a function that adds the next piece of a log that is read from its beginning. This replaces the source's
   // lines from that time on, and keeps older ones, which are from an earlier run or from a file that was rotated.
-  open(source) {
+  open(source, run) {
     this.sources.add(source);
     let start = "";
     return (piece) => {
-      if (start === undefined) return this.#add(source, piece);
+      if (start === undefined) return this.#add(source, run, piece);
       start += piece;
       if (!start.includes(" ")) return undefined;  // the first timestamp is not complete yet
-      this.#forgetFrom(source, lineOf(source, start).time);
-      this.#add(source, start);
+      this.#forgetFrom(source, timeOf(start));
+      this.#add(source, run, start);
       start = undefined;
     };
   }
@@ -56,12 +59,13 @@ export class LogBuffer {
     this.#keep([...this.lines, ...unfinished].filter((line) => line.source !== source || line.time < time));
   }
 
-  #add(source, piece) {
-    const raws = ((this.#unfinished.get(source) ?? "") + piece).split("\n");
+  #add(source, run, piece) {
+    const raws = ((this.#unfinished.get(source)?.raw ?? "") + piece).split("\n");
     const rest = raws.pop();
-    this.#unfinished.set(source, rest.length > LONGEST_LINE ? rest.slice(0, LONGEST_LINE) + OMISSION : rest);
+    const kept = rest.length > LONGEST_LINE ? rest.slice(0, LONGEST_LINE) + OMISSION : rest;
+    this.#unfinished.set(source, { run, raw: kept });
     for (const raw of raws) {
-      this.lines.push(lineOf(source, raw));
+      this.lines.push(lineOf(source, run, raw));
       this.#characters += this.lines.at(-1).text.length;
     }
     while (this.lines.length > MOST_LINES || this.#characters > MOST_CHARACTERS) {

@@ -26,7 +26,14 @@ const scrollOnlyTheLog = EditorView.scrollHandler.of(({ scrollDOM }, _, { y }) =
   return y === "end";
 });
 
-export const prefixOf = (line, hasPrefixes) => (hasPrefixes ? `[${line.source}] ` : "");
+// Returns the texts of lines, with a mark where a container's next run begins. `runs` has the last run of each source.
+function format(lines, hasPrefixes, runs) {
+  return lines.map(({ source, run, text }) => {
+    const mark = (runs.get(source) ?? run) === run ? "" : `──── ${source} has started again ────\n`;
+    runs.set(source, run);
+    return `${mark}${hasPrefixes ? `[${source}] ` : ""}${readable(text)}`;
+  });
+}
 
 export class LogViewer {
   #shown = {};  // what the document contains
@@ -54,22 +61,22 @@ export class LogViewer {
   // and the time after which they begin.
   show(buffer, options) {
     const { filter, hasPrefixes, after } = options;
-    const format = (lines) => lines.filter((line) => !after || line.time > after)
-      .map((line) => prefixOf(line, hasPrefixes) + readable(line.text))
-      .filter((text) => !filter || text.toLowerCase().includes(filter.toLowerCase()));
+    const isWanted = (line) => (!after || line.time > after)
+      && (!filter || readable(line.text).toLowerCase().includes(filter.toLowerCase()));
     const version = JSON.stringify([buffer.generation, options]);
     const isLate = (line) => Date.parse(line.time) < Date.parse(this.#shown.lastTime) - TOLERATED_DISORDER;
     const canAppend = version === this.#shown.version
       && !(hasPrefixes && buffer.lines.slice(this.#shown.read).some(isLate));
-    const kept = canAppend ? this.#shown : { read: 0, end: 0, count: 0 };
+    const kept = canAppend ? this.#shown : { read: 0, end: 0, count: 0, runs: new Map() };
     const lines = buffer.lines.slice(kept.read);
     if (hasPrefixes) lines.sort(byTime);
-    const [complete, unfinished] = [format(lines), format(buffer.unfinishedLines)];
+    const complete = format(lines.filter(isWanted), hasPrefixes, kept.runs);
+    const unfinished = format(buffer.unfinishedLines.filter(isWanted), hasPrefixes, new Map(kept.runs));
     const added = complete.length ? `${complete.join("\n")}\n` : "";
     this.#replaceFrom(kept.end, added + unfinished.join("\n"));
     this.#shown = {
       version, read: buffer.lines.length, end: kept.end + added.length, count: kept.count + complete.length,
-      lastTime: lines.at(-1)?.time ?? kept.lastTime,
+      lastTime: lines.at(-1)?.time ?? kept.lastTime, runs: kept.runs,
     };
     return this.#shown.count + unfinished.length;
   }

@@ -1,9 +1,9 @@
 // Small components and hooks that several views use.
 
 import { signal } from "@preact/signals";
-import { useEffect } from "preact/hooks";
+import { useEffect, useErrorBoundary } from "preact/hooks";
 import { Chip, html } from "shared/html.js";
-import { Loaded, useLive } from "shared/live.js";
+import { Loaded, Notice, useLive } from "shared/live.js";
 import { byKind } from "../core/kinds.js";
 import { stateOf } from "../core/pods.js";
 import { toObject } from "../core/route.js";
@@ -29,6 +29,13 @@ export function ReferenceLink({ to: { apiVersion = "v1", kind, namespace, name }
 export function PodState({ pod }) {
   const { word, tone } = stateOf(pod);
   return html`<${Chip} tone=${tone}>${word}<//>`;
+}
+
+// A custom resource may have anything in a well-known field, and that must not break the rest of the page.
+export function Isolated({ children }) {
+  const [error, reset] = useErrorBoundary();
+  useEffect(() => { if (error) reset(); }, [children]);
+  return error ? html`<${Notice} state="failed" title="Could not show this part." error=${error} />` : children;
 }
 
 // Returns a component whose module is loaded on first use, because the editor and the terminal are large.

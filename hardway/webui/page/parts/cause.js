@@ -3,7 +3,7 @@
 import { html, Prose } from "shared/html.js";
 import { Loaded, polling, useLive } from "shared/live.js";
 import { find, send, shorten, withQuery } from "../core/api.js";
-import { byId, pathOf, typed } from "../core/kinds.js";
+import { byId, byKind, pathOf, typed } from "../core/kinds.js";
 import { hasFinished } from "../core/pods.js";
 import { commandLine, toObject } from "../core/route.js";
 import { useExplanations } from "../core/why.js";
@@ -27,7 +27,7 @@ function Title({ cause: { object, title }, about }) {
 
 export const ShortCause = ({ cause, about }) => html`
   <strong><${Title} cause=${cause} about=${about} /></strong>
-  ${cause.words && html`<div class="legend">${shorten(cause.words, SHORT_MESSAGE)}</div>`}`;
+  ${cause.words && html`<div class="legend"><${Prose} text=${shorten(cause.words, SHORT_MESSAGE)} /></div>`}`;
 
 const Decider = ({ step: { daemon, source } }) =>
   html`<small>${daemon}${source && html` (<code>${source}</code>)`}</small>`;
@@ -36,13 +36,16 @@ function Chain({ steps }) {
   const item = (step) => html`
     <li>
       <${ReferenceLink} to=${step.object} />: <${Prose} text=${step.title} />.${" "}
-      ${step !== steps.at(-1) && step.words && `${step.words} `}<${Decider} step=${step} />
+      ${step !== steps.at(-1) && step.words && html`<${Prose} text="${step.words} " />`}<${Decider} step=${step} />
     </li>`;
   return html`<ol aria-label="From the symptom to the cause">${steps.map(item)}</ol>`;
 }
 
-// Returns where a pod's field can be changed: `{kind, object, path}`, or `{advice}` if that is not possible.
-async function findSource({ namespace, name }, field, abort) {
+// Returns where an object's field can be changed: `{kind, object, path}`, or `{advice}` if that is not possible.
+async function findSource({ apiVersion, kind, namespace, name }, field, abort) {
+  if (kind !== "Pod") {
+    return { kind: byKind(apiVersion, kind), object: { metadata: { namespace, name } }, path: `spec.${field}` };
+  }
   const pod = await find(pathOf(byId("pods"), namespace, name), { abort });
   if (!pod) return {};
   const top = (await ownersOf(pod, abort))
@@ -59,9 +62,9 @@ async function findSource({ namespace, name }, field, abort) {
   return { advice: "To change this field of a pod, delete the pod, and create it again." };
 }
 
-function Remedy({ cause: { object: pod, field } }) {
+function Remedy({ cause: { object: subject, field } }) {
   const { value: { kind, object, path, advice } = {} } =
-    useLive(polling((abort) => findSource(pod, field, abort), INTERVAL), [pod.name, field]);
+    useLive(polling((abort) => findSource(subject, field, abort), INTERVAL), [subject.name, field]);
   if (!kind) return advice && html`<p class="legend">${advice}</p>`;
   return html`
     <p>
@@ -96,7 +99,7 @@ function NoFault({ explanation: { object: { kind, namespace, name }, checked, no
 
 const Fault = ({ explanation: { object, cause, chain } }) => html`
   <h2><${Title} cause=${cause} about=${[object]} /></h2>
-  ${cause.words && html`<p class="words">${cause.words}</p>`}
+  ${cause.words && html`<p class="words"><${Prose} text=${cause.words} /></p>`}
   ${cause.advice && html`<p><${Prose} text=${cause.advice} /></p>`}
   ${/Probe$/.test(cause.field) && html`
     <p class="legend">

@@ -3,7 +3,7 @@
 import { useEffect, useRef } from "preact/hooks";
 import { html } from "shared/html.js";
 import { ThemeButton } from "shared/theme.js";
-import { byId, byName, listable, listPath } from "../core/kinds.js";
+import { byId, byName, discover, listable, listPath } from "../core/kinds.js";
 import { commandLine, link, namespace, route, settings } from "../core/route.js";
 import { useList } from "../core/watch.js";
 import { announce } from "./basics.js";
@@ -16,9 +16,12 @@ const BUILT_IN_GROUP = /^$|\.k8s\.io$|^(apps|batch|autoscaling|policy)$/;
 const isWide = () => matchMedia("(min-width: 50rem)").matches;
 
 function KindBox() {
-  function go(input) {
-    const kind = byName(input.value);
-    if (!kind) return announce(`The API has no kind ${input.value}.`, "bad");
+  async function go(input) {
+    const text = input.value;
+    if (!byName(text)) await discover().catch(() => {});  // its definition may be new; the page reports an outage
+    if (input.value !== text) return undefined;
+    const kind = byName(text);
+    if (!kind) return announce(`The API has no kind ${text}.`, "bad");
     input.value = "";
     location.hash = link("list", [kind.id]);
   }
@@ -38,7 +41,9 @@ function KindBox() {
 function NamespaceBox() {
   const { value: namespaces = [] } = useList(byId("namespaces") && listPath("namespaces"));
   const input = useRef();
-  useEffect(() => { input.current.value = namespace.value; }, [namespace.value]);
+  useEffect(() => {
+    if (document.activeElement !== input.current) input.current.value = namespace.value;
+  }, [namespace.value]);
   function choose() {
     const { view, parts, query } = route.value;
     const ns = input.current.value.trim();

@@ -5,9 +5,8 @@
 // would scroll out of the terminal's history anyway is skipped, and the prompt returns at once after Ctrl-C.
 
 const NEWLINE = 10;
-const SMALL_BACKLOG = 256 << 10;  // up to this many bytes, nothing is skipped
 const LARGEST_BACKLOG = 4 << 20;  // the limit for output with few line breaks
-const BATCH = 64 << 10;
+const BATCH = 16 << 10;
 
 function countLines(bytes) {
   let lines = 0;
@@ -19,9 +18,10 @@ export class Backlog {
   #chunks = [];
   #bytes = 0;
   #lines = 0;
-  #writing = 0;  // the number of bytes that the terminal has not finished
+  #isWriting = false;
 
-  // `write(bytes, done)` passes bytes to the terminal, whose screen and history hold `keptLines` lines.
+  // `write(chunks)` passes bytes to the terminal, whose screen and history hold `keptLines` lines.
+  // It is called again only after `finished()`.
   constructor(write, keptLines) {
     Object.assign(this, { write, keptLines });
   }
@@ -30,9 +30,9 @@ export class Backlog {
     this.#chunks.push({ bytes, lines: countLines(bytes) });
     this.#bytes += bytes.length;
     this.#lines += this.#chunks.at(-1).lines;
-    const wouldScrollOut = () => this.#bytes > SMALL_BACKLOG && this.#lines - this.#chunks[0].lines > this.keptLines;
+    const wouldScrollOut = () => this.#lines - this.#chunks[0].lines > this.keptLines;
     while (this.#chunks.length > 1 && (wouldScrollOut() || this.#bytes > LARGEST_BACKLOG)) this.#take();
-    this.#feed();
+    if (!this.#isWriting) this.finished();
   }
 
   #take() {
@@ -42,14 +42,10 @@ export class Backlog {
     return bytes;
   }
 
-  #feed() {
-    while (this.#chunks.length && this.#writing < BATCH) {
-      const bytes = this.#take();
-      this.#writing += bytes.length;
-      this.write(bytes, () => {
-        this.#writing -= bytes.length;
-        this.#feed();
-      });
-    }
+  finished() {
+    const [batch, before] = [[], this.#bytes];
+    while (this.#chunks.length && before - this.#bytes < BATCH) batch.push(this.#take());
+    this.#isWriting = batch.length > 0;
+    if (this.#isWriting) this.write(batch);
   }
 }

@@ -1,17 +1,14 @@
-// The tab "Terminal": exec over a WebSocket, in the protocol v5.channel.k8s.io. A message's first byte is its channel.
+// The tab "Terminal", which runs a command in a container. Closing it ends the command (terminals.py).
 
 import { useEffect, useRef, useState } from "preact/hooks";
 import { html, Prose } from "shared/html.js";
 import { isForbidden } from "shared/live.js";
 import { split } from "shlex";
-import { connect, send } from "../core/api.js";
+import { send, socketUrl } from "../core/api.js";
 import { objectPath } from "../core/kinds.js";
 import { containerStatuses } from "../core/pods.js";
-import { Backlog } from "./backlog.js";
 import { openTerminal, SCROLLBACK } from "./xterm.js";
 
-const PROTOCOL = "v5.channel.k8s.io";
-const [STDIN, STDOUT, STDERR, RESULT, RESIZE] = [0, 1, 2, 3, 4];
 const DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container";
 const SHELL = "sh";
 const MOST_ROWS = 500;
@@ -27,42 +24,49 @@ function execPath(kind, pod, { container, command }) {
 // A browser does not say why a WebSocket was refused.
 // The same request without the upgrade runs nothing, but gets the error.
 async function explainRefusal(path, abort) {
-  const error = await send(path, { accept: "*/*", abort }).then(() => undefined, (failure) => failure);
+  const error = await send(path, { method: "POST", accept: "*/*", abort })
+    .then(() => undefined, (failure) => failure);
   if (isForbidden(error)) return `You are not allowed to open a terminal. ${error.message}`;
   return `The connection could not be opened. ${!error || /upgrade/i.test(error.message) ? "" : error.message}`;
 }
 
 // Connects the terminal to a command until that ends. Returns a message about the end.
 async function runCommand(terminal, path, onOpen, abort) {
-  const backlog = new Backlog((bytes, done) => abort.aborted || terminal.write(bytes, done), SCROLLBACK + MOST_ROWS);
-  let result;
-  const { socket, closed } = connect(path, [PROTOCOL], (data) => {
-    const [[channel], bytes] = [new Uint8Array(data), new Uint8Array(data).subarray(1)];
-    if (channel === STDOUT || channel === STDERR) backlog.add(bytes);
-    else if (channel === RESULT && bytes.length) result = JSON.parse(new TextDecoder().decode(bytes));
-  }, abort);
-  function transmit(channel, text) {
-    if (socket.readyState === WebSocket.OPEN) {
-      socket.send(new TextEncoder().encode(String.fromCharCode(channel) + text));
-    }
-  }
-  const resize = () => transmit(RESIZE, JSON.stringify({ Width: terminal.cols, Height: terminal.rows }));
-  terminal.onData((text) => transmit(STDIN, text));
+  const worker = new Worker(import.meta.resolve("./connection.js"), { type: "module" });
+  abort.addEventListener("abort", () => worker.terminate());
+  const resize = () => worker.postMessage({ size: { Width: terminal.cols, Height: terminal.rows } });
+  worker.postMessage({ url: socketUrl(path), keptLines: SCROLLBACK + MOST_ROWS });
+  terminal.onData((input) => worker.postMessage({ input }));
   terminal.onResize(resize);
-  socket.addEventListener("open", () => { resize(); onOpen(); });
-  if (!await closed) return explainRefusal(path, abort);
+  const { wasOpen, result } = await new Promise((resolve) => {
+    worker.onerror = () => resolve({});
+    worker.onmessage = ({ data: { isOpen, output, ending } }) => {
+      if (ending) resolve(ending);
+      if (isOpen) { resize(); onOpen(); }
+      const report = () => worker.postMessage({ isDrawn: true });
+      output?.forEach((bytes) => terminal.write(bytes, bytes === output.at(-1) ? report : undefined));
+    };
+  });
+  if (!wasOpen) return explainRefusal(path, abort);
   if (!result) return "The connection was lost. The API server or the node may have restarted.";
   return result.status === "Success" ? "The command has exited." : `The command has failed: ${result.message}`;
 }
 
 // Each session has a terminal of its own.
-function Session({ kind, pod, request, leave }) {
-  const parent = useRef();
+function Session({ kind, pod, request, isShown, leave }) {
+  const [parent, opened] = [useRef(), useRef()];
+  useEffect(() => { if (isShown) opened.current?.focus(); }, [isShown]);
   const [state, setState] = useState("Connecting…");
   useEffect(() => {
     const { terminal, close } = openTerminal(parent.current, leave);
+    opened.current = terminal;
     const ending = new AbortController();
-    const onOpen = () => { setState("Connected."); terminal.focus(); };
+    const opener = document.activeElement;
+    function onOpen() {
+      setState("Connected.");
+      // The user may have gone on to type elsewhere.
+      if (document.activeElement === opener && (request.number || !opener.matches("input"))) terminal.focus();
+    }
     const run = async () => runCommand(terminal, execPath(kind, pod, request), onOpen, ending.signal);
     run().then(setState, (error) => setState(error.message));
     return () => { ending.abort(); close(); };
@@ -72,16 +76,19 @@ function Session({ kind, pod, request, leave }) {
     <div class="console"><div ref=${parent} /></div>`;
 }
 
-export function TerminalTab({ kind, object: pod }) {
-  const names = [...pod.spec.containers, ...(pod.spec.ephemeralContainers ?? [])].map((container) => container.name);
+export function TerminalTab({ kind, object: pod, isDeleted, isShown }) {
+  const { containers, initContainers = [], ephemeralContainers = [] } = pod.spec;
+  const names = [...containers, ...initContainers, ...ephemeralContainers].map((container) => container.name);
   const first = names.find((name) => name === pod.metadata.annotations?.[DEFAULT_CONTAINER]) ?? names[0];
-  const [request, setRequest] = useState({ container: first, command: SHELL, number: 0 });
+  const { uid } = pod.metadata;
+  const [request, setRequest] = useState({ container: first, command: SHELL, number: 0, uid });
   const [form, started] = [useRef(), useRef()];
   const { state = {} } = containerStatuses(pod).find(({ name }) => name === request.container) ?? {};
-  if (state.running) started.current = request;  // the screen stays when the container exits
+  const isSamePod = !isDeleted && uid === request.uid;
+  if (isSamePod && state.running) started.current = request;  // the screen stays when the container exits
   function submit(event) {
     event.preventDefault();
-    setRequest({ ...Object.fromEntries(new FormData(form.current)), number: request.number + 1 });
+    if (!isDeleted) setRequest({ ...Object.fromEntries(new FormData(form.current)), number: request.number + 1, uid });
   }
   const reason = (state.waiting ?? state.terminated)?.reason ?? pod.status?.phase;
   return html`
@@ -90,14 +97,15 @@ export function TerminalTab({ kind, object: pod }) {
         ${names.map((name) => html`<option defaultSelected=${name === first}>${name}</option>`)}
       </select>
       <input name="command" aria-label="Command" defaultValue=${SHELL} autocapitalize="off" spellcheck=${false} />
-      <button>Connect again</button>
-      <small>F6 leaves the terminal.</small>
+      <button disabled=${isDeleted}>Connect again</button>
+      <small>F6 leaves the terminal. Leaving the pod's page ends the command.</small>
     </form>
-    ${!state.running && html`
+    ${uid !== request.uid && html`<p class="notice empty">The pod has been replaced by a new one with its name.</p>`}
+    ${isSamePod && !state.running && html`
       <p class="notice empty">The container ${request.container} is not running (${reason}).</p>`}
     <div>
       ${started.current === request && html`
-        <${Session} key=${request.number} kind=${kind} pod=${pod} request=${request}
+        <${Session} key=${request.number} kind=${kind} pod=${pod} request=${request} isShown=${isShown}
           leave=${() => form.current.elements.command.focus()} />`}
     </div>`;
 }

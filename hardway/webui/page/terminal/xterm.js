@@ -50,7 +50,7 @@ export function openTerminal(parent, leave) {
     return !(event.key === "F6" || isCopy || withControl("v"));
   });
   fit.fit();
-  const resizing = new ResizeObserver(() => fit.fit());
+  const resizing = new ResizeObserver(() => parent.checkVisibility() && fit.fit());
   resizing.observe(parent);
   return { terminal, close: () => { resizing.disconnect(); terminal.dispose(); } };
 }

@@ -1,6 +1,6 @@
 // Lists the objects of one kind with the API server's columns. They can be filtered, sorted, and deleted together.
 
-import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { Chip, html } from "shared/html.js";
 import { Loaded, Notice } from "shared/live.js";
 import { Age } from "shared/time.js";
@@ -10,6 +10,7 @@ import { withQuery } from "../core/api.js";
 import { count } from "../core/facts.js";
 import { matchesWords, parseFilter } from "../core/filter.js";
 import { pathOf } from "../core/kinds.js";
+import { sum } from "../core/quantity.js";
 import { link, namespace, remember, route } from "../core/route.js";
 import { keyOf, useTable } from "../core/watch.js";
 import { ObjectLink, useTitle } from "../parts/basics.js";
@@ -21,19 +22,31 @@ const BAD_REQUEST = 400;
 const GOOD = /^(Running|Completed|Succeeded|Bound|Ready|Active|Complete|Available|Healthy)$/;
 const BAD = /Err|BackOff|Failed|Evicted|OOMKilled|NotReady|Lost|Unknown|Invalid|Unhealthy/;
 const collator = new Intl.Collator(undefined, { numeric: true });
-
-// These columns are computed from timestamps, so that they advance and sort correctly.
-const AGES = { Age: (object) => object.metadata.creationTimestamp };
-const EVENT_AGES = { ...AGES, "Last Seen": lastSeen, "First Seen": firstSeen };
+const DURATIONS = ["Duration", "Last Schedule"];  // the API declares these columns as strings
+const SECONDS = { y: 365 * 86400, d: 86400, h: 3600, m: 60, s: 1 };
 const isEvent = (kind) => kind.kind === "Event" && kind.resource === "events";
+
+// Returns the function that gives a column's timestamp, if the page knows it. Such a column advances by itself.
+function timestampOf(kind, { name, description = "" }) {
+  if (isEvent(kind)) return { "Last Seen": lastSeen, "First Seen": firstSeen }[name];
+  const isAge = /^CreationTimestamp |: \.metadata\.creationTimestamp$/.test(description);
+  return isAge && ((object) => object.metadata.creationTimestamp);
+}
+
+// Converts a cell such as "3d4h". One without a time comes last.
+function secondsOf(cell) {
+  const parts = [...String(cell).matchAll(/(\d+)([ydhms])/g)];
+  return parts.length ? sum(parts.map(([, number, unit]) => number * SECONDS[unit])) : Infinity;
+}
 
 // Returns the columns to show. Each has a function for its sort value, and one that renders its cell.
 function columnsOf(kind, definitions, isWide) {
   const shown = definitions.map((column, index) => ({ ...column, index }))
     .filter((column) => isWide || !column.priority);
   const linked = shown.find((column) => column.name === (isEvent(kind) ? "Reason" : "Name")) ?? shown[0];
-  const columns = shown.map(({ name, description, index }) => {
-    const timeOf = (isEvent(kind) ? EVENT_AGES : AGES)[name];
+  const columns = shown.map(({ name, description, type, index }) => {
+    const timeOf = timestampOf(kind, { name, description });
+    const convert = type === "date" || (DURATIONS.includes(name) && type === "string") ? secondsOf : (cell) => cell;
     function render({ cells, object }) {
       const text = String(cells[index] ?? "");
       if (index === linked.index) {
@@ -43,7 +56,8 @@ function columnsOf(kind, definitions, isWide) {
       if (!text || !["Status", "Phase"].includes(name)) return text;
       return html`<${Chip} tone=${BAD.test(text) ? "bad" : GOOD.test(text) ? "good" : "busy"}>${text}<//>`;
     }
-    return { name, description, render, value: (row) => (timeOf ? -Date.parse(timeOf(row.object)) : row.cells[index]) };
+    const value = (row) => (timeOf ? -Date.parse(timeOf(row.object)) : convert(row.cells[index]));
+    return { name, description, render, value };
   });
   const namespaceOf = (row) => row.object.metadata.namespace;
   return kind.namespaced && !namespace.value
@@ -68,12 +82,12 @@ function moveWithArrows(event) {
   next.querySelector(event.target.localName).focus();
 }
 
-function Head({ columns, order, setOrder, isSelectable }) {
+function Head({ columns, order, isSelectable }) {
   const cell = ({ name, description }) => html`
     <th scope="col" title=${description}
       aria-sort=${order.by !== name ? "none" : order.isDescending ? "descending" : "ascending"}>
       <button type="button"
-        onClick=${() => setOrder({ by: name, isDescending: order.by === name && !order.isDescending })}>
+        onClick=${() => remember({ sort: name, reverse: order.by === name && !order.isDescending })}>
         ${name}
       </button>
     </th>`;
@@ -82,11 +96,11 @@ function Head({ columns, order, setOrder, isSelectable }) {
 }
 
 function Rows({ kind, table, words, selection }) {
-  const [order, setOrder] = useState({ by: isEvent(kind) ? "Last Seen" : "" });
-  const [limit, setLimit] = useState(ROWS_AT_ONCE);
-  const columns = columnsOf(kind, table.columns, route.value.query.wide);
+  const { sort = isEvent(kind) ? "Last Seen" : "", reverse, rows, wide } = route.value.query;
+  const [order, limit] = [{ by: sort, isDescending: Boolean(reverse) }, Number(rows) || ROWS_AT_ONCE];
+  const columns = columnsOf(kind, table.columns, wide);
   const all = useMemo(
-    () => sorted(table.rows, columns.find(({ name }) => name === order.by), order.isDescending), [table, order]);
+    () => sorted(table.rows, columns.find(({ name }) => name === sort), reverse), [table, sort, reverse, wide]);
   const found = all.filter((row) => matchesWords(row, words));
   const isSelectable = kind.verbs.has("delete");
   const box = ({ metadata: { name, uid } }) => html`
@@ -103,20 +117,29 @@ function Rows({ kind, table, words, selection }) {
     <p id="count" class="legend" aria-live="polite">
       ${words.length ? `${found.length.toLocaleString("en")} of ` : ""}${count(all.length, "object")}.
       ${found.length > limit && html` The first ${limit} are shown.${" "}
-        <button type="button" class="link" onClick=${() => setLimit(limit + ROWS_AT_ONCE)}>Show more</button>`}
+        <button type="button" class="link"
+          onClick=${() => remember({ rows: limit + ROWS_AT_ONCE })}>Show more</button>`}
     </p>
     <div class="scroll tall" tabindex="0" role="region" aria-label=${kind.kind}>
       <table>
-        <${Head} columns=${columns} order=${order} setOrder=${setOrder} isSelectable=${isSelectable} />
+        <${Head} columns=${columns} order=${order} isSelectable=${isSelectable} />
         <tbody onKeyDown=${moveWithArrows}>${found.slice(0, limit).map(line)}</tbody>
       </table>
     </div>`;
 }
 
-function Filter({ text }) {
+// The box takes its text from the URL only when the user navigates, because the URL lags behind the typing.
+function Filter() {
   const [input, timer] = [useRef(), useRef()];
-  useEffect(() => { input.current.value = text; }, [text]);
-  useEffect(() => () => clearTimeout(timer.current), []);
+  useLayoutEffect(() => {
+    function show() {
+      clearTimeout(timer.current);
+      input.current.value = route.peek().query.q ?? "";
+    }
+    show();
+    addEventListener("hashchange", show);
+    return () => { removeEventListener("hashchange", show); clearTimeout(timer.current); };
+  }, []);
   function applySoon() {
     clearTimeout(timer.current);
     timer.current = setTimeout(() => remember({ q: input.current.value }), TYPING_PAUSE);
@@ -151,7 +174,7 @@ export function List({ kind }) {
   return html`
     <div class="bar">
       <h2>${kind.kind} <small>${kind.id}</small></h2>
-      <${Filter} text=${q} />
+      <${Filter} />
       <label class="switch">
         <input type="checkbox" checked=${Boolean(wide)}
           onChange=${() => remember({ wide: wide ? "" : "1" })} /> All columns
