@@ -98,13 +98,16 @@ class ChaosFaults:
         return True
 
     def active(self) -> Sequence[Data]:
-        """Return the active faults. "until" is the Unix time at which a fault expires, or None."""
+        """Return the active faults. "since" and "until" are Unix times, and "until" may be None."""
         return [
             {
                 "id": record.id,
                 "fault": record.fault,
                 "target": ALL if FAULTS[record.fault].target == CLUSTER else ", ".join(record.targets),
+                "settings": record.settings,
+                "since": record.since,
                 "until": record.until,
+                "isPrerequisite": bool(record.needed_by),  # of a fault that has just ended
             }
             for record in active.active(self.cluster)
         ]

@@ -65,7 +65,7 @@ class Sources:
     """Polls the API server, hosts, etcd and faults to keep the console's displayed state up to date."""
 
     def __init__(self, cluster: Follower, client: RestClient, clock: Callable[[], float] = time.time) -> None:
-        self._has_faults = False
+        self._faults: set[str] = set()
         self.picture = Picture()
         self.timeline = Timeline()
         self._cluster, self._client, self._clock = cluster, client, clock
@@ -176,7 +176,7 @@ class Sources:
         """Refresh the lists of available and active faults. Also called immediately after an injection."""
         injector = self.subject.injector
         active = list(await asyncio.to_thread(injector.active))
-        self._has_faults = bool(active)
+        self._faults = {each["fault"] for each in active}
         self.timeline.faults(self._clock(), active, injected)
         self.picture.show("faults", active)
         self.picture.show("kinds", view.offered(await asyncio.to_thread(injector.kinds), self._hosts))
@@ -195,5 +195,5 @@ class Sources:
         self.timeline.members(self._clock(), members, latest.host)
         self.picture.show("members", members)
         self.picture.show("leader", (leader_of(members) or {}).get("host", ""))
-        advice = view.lost_quorum(found, self._hosts, has_faults=self._has_faults)
+        advice = view.lost_quorum(found, self._hosts, self._faults)
         self.picture.show("quorum", advice)

@@ -111,9 +111,16 @@ class Timeline:
         A fault without a duration, such as a kill, is active only while it is being injected. If that was too
         short to be observed, it is recorded as an instantaneous event.
         """
-        in_force = {f"{each['fault']} {each['target']}" for each in active}
-        has_a_bar = injected in in_force or ("faults", injected) in self._open
-        self._follow(now, "faults", in_force)
+        starts = {
+            f"{each['fault']} {each['target']} {each['settings']}".rstrip(): min(each["since"], now)
+            for each in active
+            if not each["isPrerequisite"]
+        }
+        bars = [*starts, *(text for lane, text in self._open if lane == "faults")]
+        has_a_bar = any(f"{text} ".startswith(f"{injected} ") for text in bars)
+        self._follow(now, "faults", set(starts))
+        for text, start in starts.items():  # a fault may be older than the console
+            self._open["faults", text].start = start
         if injected and not has_a_bar:
             self.moment(now, "faults", injected)
 

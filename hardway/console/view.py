@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, cast
 
 from apimachinery.api import Node
@@ -50,8 +50,10 @@ def member(found: Member) -> Data:
     return {"host": found.host, "role": status.role, "id": f"{status.id:x}", **numbers}
 
 
-def lost_quorum(members: Sequence[Member], hosts: Sequence[HostUnits], *, has_faults: bool = False) -> str:
+def lost_quorum(members: Sequence[Member], hosts: Sequence[HostUnits], faults: Collection[str] = ()) -> str:
     """Return a message with the cause and the fix if etcd has lost quorum, and otherwise ""."""
+    if "sleep" in faults:
+        return "The fault `sleep` has frozen the whole cluster, including its pods. Its Undo button ends it."
     # A member that fails the TLS handshake did respond, so the failure says nothing about quorum.
     refusals = (
         certificates.refused(each.host, "etcd", without_internals(each.error))
@@ -59,11 +61,7 @@ def lost_quorum(members: Sequence[Member], hosts: Sequence[HostUnits], *, has_fa
         if certificates.is_cause(each.error)
     )
     problem = next(refusals, None) or quorum.lost(members, hosts)
-    undo = (
-        "If an active fault is the cause, its Undo button replaces the following steps. "
-        if has_faults
-        else ""
-    )
+    undo = "If an active fault is the cause, its Undo button replaces the following steps. " if faults else ""
     return f"{problem}. {undo}{problem.fix}" if problem else ""
 
 

@@ -102,7 +102,7 @@ def inject(page: Browser, fault: str, target: str) -> None:
     Page(page, "").fill("#duration", "600")
     page.click("#break button")
     page.until(
-        "only this fault", lambda: [each.split(",")[0] for each in faults(page)] == [f"{fault} {target}"]
+        "only this fault", lambda: [re.split("[ ,]", each)[:2] for each in faults(page)] == [[fault, target]]
     )
     page.until("the end of the action", lambda: not page.all("[aria-busy=true]"))
 

@@ -66,7 +66,10 @@ function whyNot({ name, targets }, target) {
 
 export function FaultForm({ kinds }) {
   const [entries, setEntries] = useState({});
-  const action = useRequest(inject);
+  const action = useRequest(async (order) => {
+    await inject(order);
+    setEntries((latest) => ({ ...latest, injected: `${order.fault} ${order.target}` }));
+  });
   if (!kinds) return html`<${Loaded} live=${{}} what="the faults" />`;
   const { kind, target, seconds, settings, isAvailable } = filledIn(kinds, entries);
   const enter = (more) => setEntries({ ...entries, ...more });
@@ -106,11 +109,14 @@ export function FaultForm({ kinds }) {
     <p id="about" class="legend">
       <${Prose} text="${sentence(kind.about)}." />
     </p>
-    <p id="unavailable" class="legend" role="status">${!isAvailable && !action.isRunning && whyNot(kind, target)}</p>
+    <p id="unavailable" class="legend" role="status">
+      ${!isAvailable && !action.isRunning && (entries.injected === `${kind.name} ${target}`
+        ? `The fault was injected into ${target}.` : whyNot(kind, target))}
+    </p>
     <${ActionError} action=${action} />`;
 }
 
-function ActiveFault({ id, fault, target, until }) {
+function ActiveFault({ id, fault, target, settings, until }) {
   const action = useRequest(async () => {
     await ask(`faults/${encodeURIComponent(id)}`, { method: "DELETE" });
     // The button is about to disappear, and would take the keyboard focus with it.
@@ -121,7 +127,8 @@ function ActiveFault({ id, fault, target, until }) {
   return html`
     <li>
       <span id="fault-${id}">
-        ${fault} ${target}${until && `, until ${new Date(until * 1000).toLocaleTimeString()}`}
+        ${fault} ${target}${settings && ` ${settings}`}
+        ${until && `, until ${new Date(until * 1000).toLocaleTimeString()}`}
       </span>
       <${ActionButton} action=${action} id="undo-${id}" progress="Undoing…" aria-describedby="fault-${id}">Undo<//>
       <${ActionError} action=${action} />

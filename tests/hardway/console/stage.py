@@ -66,12 +66,18 @@ def event(uid: str, version: int, message: str) -> Data:
     return {"metadata": metadata, "message": message, "involvedObject": {"kind": "Pod", "name": "web"}}
 
 
+def listed(fault: str, target: str, since: float) -> dict[str, Any]:
+    times = {"since": since, "until": 9}
+    return {"fault": fault, "target": target, "settings": "", "isPrerequisite": False, **times}
+
+
 class Faults:
     """Offers the real faults, and only records them. An injection lasts until `may_finish` is set."""
 
     real: ChaosFaults
 
-    def __init__(self) -> None:
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self.clock = clock
         self.injected: list[tuple[str, str, float, dict[str, str]]] = []
         self.listed: list[Data] = []
         self.refusal = ""
@@ -90,7 +96,7 @@ class Faults:
         self.injected.append((fault, target, seconds, dict(settings)))
         self.may_finish.wait(TIMEOUT)
         if seconds:
-            self.listed.append({"id": str(len(self.injected)), "fault": fault, "target": target, "until": 9})
+            self.listed.append(listed(fault, target, self.clock()) | {"id": str(len(self.injected))})
 
     def undo(self, identifier: str) -> None:
         self.listed = [each for each in self.listed if each["id"] != identifier]
@@ -104,7 +110,7 @@ class Stage(contextlib.ExitStack):
         self.now, self.port = 1_800_000_000.0, 0
         self.state, self.hosts = State("lab", folder / "state"), FakeHosts(LAB, folder / "hosts")
         self.state.root.mkdir()
-        self.faults = Faults()
+        self.faults = Faults(lambda: self.now)
 
         advice.select(advice.Cluster(("--name", "mine")))
         cluster, no_api = Follower(LAB, self.state, self._connect), cast(RestClient, None)

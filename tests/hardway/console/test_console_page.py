@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import itertools
+import json
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from dataclasses import asdict
 from pathlib import Path
 
 import pytest
@@ -13,6 +15,7 @@ from deploy.bringup import clusters
 from deploy.plan import sizes
 from deploy.plan.units import TRACE_COLLECTOR
 from deploy.tracecollector.spans import Span
+from hardway.chaos import active
 from hardway.chaos.catalogue import FAULTS
 from tests.hardway.console import contrast
 from tests.hardway.console.stage import FILE, LAB, Stage, event, member, node, pod, silent
@@ -253,14 +256,18 @@ def test_a_host_that_is_off_is_a_target_only_for_power_on(stage: Stage, page: Pa
     stage.hosts["controller-1"].go_down()
     stage.look()
     page.lists(OFFERED, others)
-    page.shows("controller-1 is not a target", within="#unavailable")
+    page.shows("The fault was injected into controller-1.", within="#unavailable")
     assert (page.value("#target"), page.browser.run(FOCUSED)) == ("controller-1", "Break")
     page.press(ENTER)  # which must not break the next host in the list
     page.click('[data-member="controller-1"] [aria-disabled=true]')
     page.browser.choose("#fault", "torn-wal")
     page.lists(OFFERED, ["controller-0/etcdlite", "controller-2/etcdlite"])
+    stage.hosts["controller-0"].go_down()
+    stage.look()
+    page.shows("controller-0/etcdlite is not a target", within="#unavailable")
     page.browser.choose("#fault", "power-on")
-    page.lists(OFFERED, ["controller-1"])
+    page.lists(OFFERED, ["controller-0", "controller-1"])
+    page.browser.choose("#target", "controller-1")
     page.click("#break button")
     page.until("the second fault", lambda: len(stage.faults.injected) > 1)
     assert stage.faults.injected == [
@@ -334,3 +341,50 @@ def test_a_troubled_cluster_is_readable_in_both_themes_and_on_a_phone(stage: Sta
     with page.browser.phone(320):
         page.click("#bars summary")
         assert page.browser.overflow() <= 0
+
+
+@pytest.fixture
+def record(stage: Stage, monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
+    """Records a fault of 100 s ago as another process does. The console lists and undoes these records."""
+    cluster = stage.faults.real.cluster
+    for name in ("forget_repaired", "ensure_watchdog"):  # nothing is really broken
+        monkeypatch.setattr(active, name, lambda _: None)
+    for name in ("active", "undo"):
+        monkeypatch.setattr(stage.faults, name, getattr(stage.faults.real, name))
+
+    def write(identifier: str, fault: str, target: str, **values: str) -> None:
+        made = active.Record(identifier, fault, (target,), values, stage.now - 100, None, 0, 0)
+        active.folder(cluster).mkdir(parents=True, exist_ok=True)
+        (active.folder(cluster) / f"{identifier}.json").write_text(json.dumps(asdict(made)))
+        stage.call(stage.sources.look_at_faults)
+        stage.observe(0)
+
+    return write
+
+
+def test_faults_of_another_process_have_their_settings_and_their_start(
+    page: Page, record: Callable[..., None]
+) -> None:
+    record("a-0", "small-disk", "controller-1/etcdlite")  # it is left for a moment when disk-full has ended
+    for peer in ("worker-0", "worker-1"):
+        record(peer[-1], "partition", "controller-0", **{"from": peer})
+    texts = [f"partition controller-0 from=worker-{number}" for number in range(2)]
+    page.shows(*texts, within="#active")
+    page.lists("[data-lane=faults] .span", texts)
+    widths = (
+        "return [...document.querySelectorAll('[data-lane=faults] .span')].map((each) => each.style.width)"
+    )
+    assert [round(float(each[:-1]) * 1.8) for each in page.browser.run(widths)] == [100, 100]  # seconds
+
+
+def test_during_sleep_pods_are_frozen_and_a_refused_undo_changes_nothing(
+    stage: Stage, page: Page, record: Callable[..., None]
+) -> None:
+    record("a", "pause", "worker-0/kubelet")
+    record("b", "sleep", "worker-0")
+    before = active.recorded(stage.faults.real.cluster)
+    page.click("#undo-a")
+    page.shows("no other fault can begin or end", within="#active")
+    assert active.recorded(stage.faults.real.cluster) == before
+    stage.observe(1, *map(silent, range(3)))
+    page.shows("has frozen the whole cluster, including its pods", within="#quorum")

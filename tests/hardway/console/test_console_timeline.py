@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from hardway.console.timeline import WINDOW, Timeline
+from tests.hardway.console.stage import listed
 
 
 def member(host: str, role: str = "follower", term: int = 1, revision: int = 1) -> dict[str, Any]:
@@ -104,7 +105,7 @@ def test_hosts_and_units_and_nodes_and_the_api() -> None:
 
 def test_faults_last_as_long_as_they_are_active() -> None:
     timeline = Timeline()
-    timeline.faults(1, [{"fault": "pause", "target": "a/etcdlite"}])
+    timeline.faults(1, [listed("pause", "a/etcdlite", 1)])
     timeline.faults(2, [])
     timeline.moment(3, "faults", "kill b/etcdlite")
     assert spans(timeline, 3, "faults") == [("pause a/etcdlite", 1, 2), ("kill b/etcdlite", 3, 3)]
@@ -125,12 +126,15 @@ def test_what_ended_before_the_window_is_gone() -> None:
 def test_each_injected_fault_is_in_its_lane_once() -> None:
     timeline = Timeline()
     timeline.faults(1, [], injected="kill a/etcdlite")
-    timeline.faults(2, [{"fault": "pause", "target": "b"}], injected="pause b")
-    assert [(span.text, span.end) for span in timeline.spans] == [("kill a/etcdlite", 1), ("pause b", None)]
+    timeline.faults(2, [listed("pause", "b", 2) | {"settings": "a=1"}], injected="pause b")
+    assert [(span.text, span.end) for span in timeline.spans] == [
+        ("kill a/etcdlite", 1),
+        ("pause b a=1", None),
+    ]
 
 
 def test_a_slow_injection_is_in_its_lane_once() -> None:
     timeline = Timeline()
-    timeline.faults(1, [{"fault": "power-on", "target": "a"}])
+    timeline.faults(1, [listed("power-on", "a", 1)])
     timeline.faults(9, [], injected="power-on a")
     assert spans(timeline, 9, "faults") == [("power-on a", 1, 9)]

@@ -42,7 +42,7 @@ def test_a_member_with_a_leader_shows_that_there_is_a_quorum() -> None:
     silent = [Member(host, error="refused") for host in ("c0", "c1")]
     assert view.lost_quorum([*silent, Member("c2", MemberStatus())], []).startswith("etcd has no quorum")
     assert view.lost_quorum([*silent, Member("c2", STATUS)], []) == ""  # as after --force-new-cluster
-    assert ["Undo button" in view.lost_quorum(silent, [], has_faults=each) for each in (False, True)] == [
+    assert ["Undo button" in view.lost_quorum(silent, [], each) for each in ([], ["kill"])] == [
         False,
         True,
     ]
