@@ -20,6 +20,10 @@ DOWN, ESCAPE = "\ue015", "\ue00c"
 SLOW_CPU = 6  # the factor by which some tests throttle the browser
 PAUSES = (0, 0, 0, 5, 10, 20, 40, 220)  # milliseconds between keys; the page waits 200 for the end of typing
 LONGEST_TYPED = 40  # longer texts, and those with several lines, are pasted
+# Chromium itself tries to keep the colour of a line that is typed over. That complaint names no script.
+EXPECTED = re.compile(
+    r"Failed to load resource|WebSocket connection to|beforeunload|/#\S* - Applying inline style"
+)
 FIND = """
     const [selector, text] = arguments;
     const matches = (each) => each.checkVisibility() && !each.disabled && each.textContent.includes(text);
@@ -207,5 +211,4 @@ class Page:
 
     def faults(self) -> list[str]:
         """Return the errors of scripts and of the content security policy. Refused requests are no faults."""
-        expected = ("Failed to load resource", "WebSocket connection to", "beforeunload")
-        return [each for each in self.browser.complaints() if not any(text in each for text in expected)]
+        return [each for each in self.browser.complaints() if not EXPECTED.search(each)]
