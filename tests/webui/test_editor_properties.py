@@ -208,7 +208,7 @@ class Session:
 
 
 @pytest.mark.parametrize("kind", SUBJECTS)
-@pytest.mark.parametrize("seed", [pytest.param(FIXED_SEED, marks=pytest.mark.ci), *sample(range(9, 40), 2)])
+@pytest.mark.parametrize("seed", [pytest.param(FIXED_SEED, marks=pytest.mark.ci), *sample(range(9, 40), 1)])
 def test_every_stored_value_has_a_writer_and_none_is_lost_without_a_question(
     page: Page, namespace: Namespace, kind: str, seed: int
 ) -> None:

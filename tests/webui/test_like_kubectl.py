@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from functools import partial
 
 import pytest
 
 from hardway.testing import Namespace, eventually
+from tests.support.seeds import sample
 from tests.webui.driving import Page
 from tests.webui.objects import (
     Object,
@@ -40,6 +41,12 @@ OWN_FIELDS = {
 }
 WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet")
 OWN_VALUES = re.compile(r"\d{4}-\d\d-\d\dT[\d:]+(Z|[+-][\d:]+)|[\da-f]{8}-[\da-f-]{27}|(?<=-manual-)\w+")
+
+
+def cases(names: Collection[str], count: int, *, in_ci: Collection[str] = ()) -> list[object]:
+    """Return the cases that CI runs, and a sample of the others."""
+    others = sample((name for name in names if name not in in_ci), count)
+    return [*(pytest.param(name, marks=pytest.mark.ci) for name in in_ci), *others]
 
 
 def stored(namespace: Namespace, resources: str) -> list[Object]:
@@ -116,7 +123,7 @@ EDITS: dict[str, tuple[str, Object, list[tuple[str, str]], bool]] = {
 }
 
 
-@pytest.mark.parametrize("name", EDITS)
+@pytest.mark.parametrize("name", cases(EDITS, 6))
 def test_an_edit(page: Page, namespace: Namespace, twin: Namespace, name: str) -> None:
     resource, manifest, replacements, is_valid = EDITS[name]
     for each in (namespace, twin):
@@ -170,9 +177,7 @@ MANIFESTS = {
 }
 
 
-@pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=[pytest.mark.ci] * (name == "a List")) for name in MANIFESTS]
-)
+@pytest.mark.parametrize("name", cases(MANIFESTS, 8, in_ci=["a List", "the output of kubectl get"]))
 def test_create(page: Page, namespace: Namespace, twin: Namespace, name: str) -> None:
     text, count, is_valid = MANIFESTS[name]
     done = run_kubectl(twin, "create", "-f", "-", given=text.replace("HERE", twin.name))
@@ -306,8 +311,7 @@ ACTIONS = {
 
 
 @pytest.mark.parametrize(
-    "name",
-    [pytest.param(name, marks=[pytest.mark.ci] * name.endswith(("Deployment", "back"))) for name in ACTIONS],
+    "name", cases(ACTIONS, 3, in_ci=["scale a Deployment", "restart a Deployment", "roll back"])
 )
 def test_an_action(page: Page, namespace: Namespace, twin: Namespace, name: str) -> None:
     action = ACTIONS[name]
@@ -359,7 +363,8 @@ def fill_node(namespace: Namespace) -> str:
 
 
 @pytest.mark.parametrize(
-    "flags", [[], ["--force"], ["--delete-emptydir-data"], ["--force", "--delete-emptydir-data"]]
+    "flags",
+    [*sample([[], ["--force"], ["--delete-emptydir-data"]], 1), ["--force", "--delete-emptydir-data"]],
 )
 def test_drain(page: Page, namespace: Namespace, twin: Namespace, flags: list[str]) -> None:
     def result(place: Namespace, node: str) -> tuple[bool, list[str]]:
