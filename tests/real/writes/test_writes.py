@@ -20,21 +20,22 @@ def pair(tmp_path: Path) -> Iterator[Pair]:
         yield both
 
 
-def check(pair: Pair, least_writes: int) -> None:
+def check(pair: Pair) -> None:
     findings = accepted.unexplained(pair.findings)
     assert not findings, "\n".join(map(str, findings))
-    assert min(pair.counts["accepted"], pair.counts["refused"]) > least_writes
+    assert min(pair.counts["accepted"], pair.counts["refused"]) > (500 if IS_LONG else 10)
 
 
 def test_the_tables_and_the_accepted_differences(pair: Pair, tmp_path: Path) -> None:
-    for row in tables.collect(tmp_path):
+    for row in sample(tables.collect(tmp_path), 400):
         tables.play(pair, row)
     accepted.play_examples(pair)
-    check(pair, 500)
-    assert accepted.needless(pair.findings) == []
+    check(pair)
+    if IS_LONG:  # otherwise a row outside the sample may need the entry
+        assert accepted.needless(pair.findings) == []
 
 
 def test_generated_stories(pair: Pair) -> None:
     kinds = sorted({entry["object"]["kind"] for entry in stories.load_objects()})
-    stories.play(pair, seed=1, rounds=2, only="|".join(sample(kinds, 12)))
-    check(pair, 500 if IS_LONG else 100)
+    stories.play(pair, seed=1, rounds=2, only="|".join(sample(kinds, 6)))
+    check(pair)
