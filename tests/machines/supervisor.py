@@ -27,7 +27,6 @@ from deploy.system import cgroups
 from tests.machines import tree
 
 PREFIX = 24
-CGROUPS = "/hardway-machines"
 CLONE_NEWCGROUP = 0x02000000
 BOOT = linux.CLONE_NEWPID | linux.CLONE_NEWNS | linux.CLONE_NEWIPC | linux.CLONE_NEWUTS | CLONE_NEWCGROUP
 # A machine must not set the clock of this one, or load kernel modules.
@@ -37,7 +36,7 @@ END_TIMEOUT = 120.0
 
 def group_of(folder: Path) -> str:
     """The cgroup of all machines whose files are in `folder`."""
-    return f"{CGROUPS}/{folder.name}"
+    return f"/{folder.name}"
 
 
 def gateway(address: str) -> str:
@@ -82,6 +81,13 @@ def make_groups(groups: cgroups.Hierarchies, path: str) -> None:
             directory = directory / part
             directory.mkdir(exist_ok=True)
             cgroups._copy_cpuset(directory)
+
+
+def give_weight(groups: cgroups.Hierarchies, path: str, processes: int) -> None:
+    """On cgroup v1, all machines together would get only as much of a busy CPU as one process."""
+    for root in groups.everywhere:
+        if (shares := root / path.lstrip("/") / "cpu.shares").exists():
+            shares.write_text(str(processes * cgroups.SHARES_OF_A_PROCESS))
 
 
 def boot(folder: Path, name: str, groups: cgroups.Hierarchies) -> None:
@@ -150,6 +156,7 @@ def start(folder: Path, machines: Mapping[str, str]) -> list[int]:
             pid=pid,
         )
         ours.sendall(b"1")
+    give_weight(groups, group_of(folder), len(machines))
     return pids
 
 

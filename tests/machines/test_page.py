@@ -18,7 +18,7 @@ from tests.machines.world import World, machines
 
 pytestmark = [
     pytest.mark.cluster,
-    pytest.mark.minutes(7),
+    pytest.mark.minutes(5),
     pytest.mark.timeout(1800),
     pytest.mark.needs("root"),
     pytest.mark.needs("systemd", tree.SSHD, "ssh"),
