@@ -16,7 +16,7 @@ from tests.robustness.broken import BROKEN
 from tests.support.launcher import ROOT
 
 pytestmark = [
-    pytest.mark.serial,
+    pytest.mark.slow,
     pytest.mark.timeout(600),
     pytest.mark.needs("root", *netns.TOOLS),
 ]
@@ -39,6 +39,7 @@ def test_etcdlite_keeps_its_promises_under_faults(tmp_path: Path) -> None:
     assert "faults: none" not in output
 
 
+@pytest.mark.serial  # a bug shows in so short a round only if the clients get enough requests through
 @pytest.mark.parametrize(
     ("store", "rule"), [("stale-reads", "stale read"), ("skipped-event", "watch: reliable")]
 )

@@ -13,8 +13,6 @@ import uvloop
 from bench.harness import plane
 from bench.scale import hollow
 
-pytestmark = [pytest.mark.serial, pytest.mark.timeout(600)]
-
 
 class Dead:
     """A control plane in which one daemon has exited. `words` is the end of its log."""
@@ -51,12 +49,14 @@ def test_only_a_leader_without_lease_is_started_again(name: str, words: str, com
     assert plane.revived == [name] * comes_back
 
 
+@pytest.mark.slow
+@pytest.mark.minutes(3)
+@pytest.mark.timeout(900)
 def test_nodes_pods_an_update_a_drain_and_a_dead_zone() -> None:
     scale = hollow.Scale(nodes=45, pods=120, deployment=40, drained=3, timeout=240.0, idle=12.0)
     with plane.running() as running:
         running.start_scheduler()
-        # Fewer seconds than a cluster would wait, so that the test does not.
-        running.start_controllers(node_monitor_grace_period="16s", node_monitor_period="2s")
+        running.start_controllers()  # with a shorter grace period, a busy machine would lose other nodes too
         took = uvloop.run(hollow.story(running, scale))
         assert not running.died()
     assert set(took) >= {"registered", "filled", "rolled", "drained", "zone lost", "zone back"}

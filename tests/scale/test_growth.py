@@ -8,6 +8,7 @@ import pytest
 
 from bench.scale import growth
 
+# The benchmark counts a call as failed, and a burst as unfinished, if it takes too long.
 pytestmark = [pytest.mark.serial, pytest.mark.timeout(600)]
 
 

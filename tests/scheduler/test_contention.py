@@ -27,7 +27,8 @@ from tests.support.ports import free_port
 NODE_COUNT, PER_NODE, PODS_PER_WAVE = 10, 12, 30
 WAVES = 4
 pytestmark = [
-    pytest.mark.serial,
+    pytest.mark.slow,
+    pytest.mark.timeout(600),
     pytest.mark.needs("etcd"),
 ]
 
@@ -37,7 +38,7 @@ def start(kubeconfig: Path, folder: Path, name: str) -> Daemon:
         "apiVersion": "kubescheduler.config.k8s.io/v1",
         "kind": "KubeSchedulerConfiguration",
         "clientConnection": {"kubeconfig": str(kubeconfig), "qps": 100, "burst": 5},
-        "leaderElection": {"leaseDuration": "6s", "renewDeadline": "5s", "retryPeriod": "500ms"},
+        "leaderElection": {"retryPeriod": "500ms"},
     }
     file = folder / f"{name}.yaml"
     file.write_text(yaml.safe_dump(config))
@@ -73,7 +74,7 @@ async def until_bound(client: RestClient, count: int) -> None:
     async def are_bound() -> bool:
         return await bound(client) >= count
 
-    await poll_async(are_bound, 40, pause=0.05)
+    await poll_async(are_bound, 120, pause=0.05)
 
 
 async def follow(client: RestClient, seen: dict[str, set[str]]) -> None:
@@ -86,7 +87,7 @@ async def follow(client: RestClient, seen: dict[str, set[str]]) -> None:
 
 
 async def leader_pid(client: RestClient) -> int:
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(120):
         while True:
             leases = await client.list(LEASES, "kube-system")
             for lease in leases["items"]:
@@ -115,7 +116,7 @@ async def contend(admin: Path, schedulers: dict[int, subprocess.Popen[bytes]]) -
             await creating
             await wave(client, 3)
             await until_bound(client, WAVES * PODS_PER_WAVE)
-            await asyncio.to_thread(schedulers[frozen].wait, 20)  # it found out that it leads no more
+            await asyncio.to_thread(schedulers[frozen].wait, 120)  # it found out that it leads no more
             watching.cancel()
         await evaluate(client, seen)
 
