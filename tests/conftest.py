@@ -18,6 +18,7 @@ from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, find, settings, strategies
+from hypothesis.internal.conjecture import providers
 
 import componentbase.grpcfork  # noqa: F401
 from deploy import UMASK, advice
@@ -60,6 +61,9 @@ settings.register_profile(
 )
 settings.register_profile("fixed", settings.get_profile("seeded"), derandomize=True)
 settings.load_profile("fixed")
+# Hypothesis would parse all our loaded modules for constants to draw. That takes seconds, and the examples
+# would change with each commit and each selection of tests. It has no setting for this.
+providers.is_local_module_file = lambda _: False
 
 
 def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:

@@ -123,7 +123,7 @@ def _lines_with_code(source: str) -> set[int]:
 def _load(paths: set[str]) -> dict[str, list[FunctionType]]:
     """Import the files, and find their functions."""
     files = {importlib.import_module(path[:-3].replace("/", ".")).__file__: path for path in paths}
-    # Hypothesis reads all our modules in its first test. The forks need not repeat that.
+    # Hypothesis builds its tables of characters in its first test. The forks need not repeat that.
     given(strategies.text(), strategies.integers())(lambda text, number: None)()
     gc.unfreeze()
     found = defaultdict(list)
