@@ -67,6 +67,7 @@ def test_lab_00(cluster: Cluster) -> None:
     assert not cluster.state.exists()
 
 
+@pytest.mark.ci
 @pytest.mark.fork_group("labs-from-01")
 def test_labs_01_to_12(cluster: Cluster) -> None:
     run(cluster, "01-12")
