@@ -40,7 +40,7 @@ pytestmark = [
 SHIPPED = map(load, sorted(catalogue.SHIPPED.glob("*.yaml")))
 DRILLS = {each.name: each for each in SHIPPED if "kubeadm" not in each.needs}  # tests/bare has the others
 SIDE_BY_SIDE = 6
-IN_ONE_GROUP = 6
+IN_ONE_GROUP = 7
 ALONE = [each for each in DRILLS.values() if each.changes_hosts or "kubectl taint" in str(each.breaks)]
 CONTAINED = [each for each in DRILLS.values() if each not in ALONE]
 
