@@ -38,8 +38,10 @@ async function runCommand(terminal, path, onOpen, abort) {
   worker.postMessage({ url: socketUrl(path), keptLines: SCROLLBACK + MOST_ROWS });
   terminal.onData((input) => worker.postMessage({ input }));
   terminal.onResize(resize);
-  const { wasOpen, result } = await new Promise((resolve) => {
+  const { wasOpen, result, isLeft } = await new Promise((resolve) => {
     worker.onerror = () => resolve({});
+    // The browser may keep a page that the user has left, and would keep its connection open.
+    addEventListener("pagehide", () => { worker.terminate(); resolve({ isLeft: true }); }, { signal: abort });
     worker.onmessage = ({ data: { isOpen, output, ending } }) => {
       if (ending) resolve(ending);
       if (isOpen) { resize(); onOpen(); }
@@ -47,6 +49,7 @@ async function runCommand(terminal, path, onOpen, abort) {
       output?.forEach((bytes) => terminal.write(bytes, bytes === output.at(-1) ? report : undefined));
     };
   });
+  if (isLeft) return "The command was ended when you left the page.";
   if (!wasOpen) return explainRefusal(path, abort);
   if (!result) return "The connection was lost. The API server or the node may have restarted.";
   return result.status === "Success" ? "The command has exited." : `The command has failed: ${result.message}`;
