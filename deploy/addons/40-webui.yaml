@@ -1,4 +1,4 @@
-# The web UI for viewing and editing the cluster's objects (webui). The pod only serves static files, and has
+# The web UI for viewing and editing the cluster's objects (webui). The pod serves the page's files, and has
 # no credentials or permissions. The page calls the API itself, as the user who opened it through the API
 # server's service proxy.
 apiVersion: v1
@@ -24,6 +24,22 @@ spec:
     k8s-app: webui
   ports:
     - {name: http, port: 80, targetPort: http, protocol: TCP}
+---
+# The page sends the texts and objects that the pod is to read here, so that they are encrypted on the way.
+apiVersion: v1
+kind: Service
+metadata:
+  name: webui-tls
+  namespace: kube-system
+  labels:
+    addonmanager.kubernetes.io/mode: Reconcile
+    k8s-app: webui
+spec:
+  clusterIP: None
+  selector:
+    k8s-app: webui
+  ports:
+    - {name: https, port: 443, targetPort: https, protocol: TCP}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -55,10 +71,12 @@ spec:
           args:
             - --bind-address=0.0.0.0
             - --port=8080
+            - --secure-port=8443
             - --libraries=/usr/lib/hardway/browser
             - "--advice-for=${ADVICE_FOR}"
           ports:
             - {name: http, containerPort: 8080, protocol: TCP}
+            - {name: https, containerPort: 8443, protocol: TCP}
           resources:
             requests: {cpu: 5m, memory: 32Mi}
             limits: {memory: 128Mi}

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from componentbase import log, tasks, version
+from componentbase import log, tasks, tlsutil, version
 from componentbase.accounts import Accounts, new_socket
 from componentbase.flags import Flags
 from componentbase.portguard import Guard, own_users
@@ -24,6 +24,9 @@ def declare_flags() -> Flags:
     flags.string("kubeconfig", "", "Proxy API requests with these credentials. If unset, only serve files.")
     flags.string("bind-address", LOOPBACK, "The address to listen on. Must be loopback with a kubeconfig.")
     flags.port("port", 0, "The port to listen on, or 0 for any free port.")
+    flags.port(
+        "secure-port", 0, "The same for HTTPS, with a self-signed certificate. Only without a kubeconfig."
+    )
     flags.string("libraries", "", "The folder with the page's JavaScript libraries. If unset, download them.")
     flags.string("advice-for", "", "How the commands that the page shows select the cluster.")
     flags.integer("v", 0, "Log verbosity.", short="v")
@@ -37,11 +40,24 @@ def main(argv: Sequence[str]) -> int:
     advice.select(advice.Cluster.decoded(values.advice_for))
     libraries = Path(values.libraries) if values.libraries else fetch_libraries()
     if not values.kubeconfig:
-        return tasks.run(lambda: run(values.bind_address, values.port, lambda _: Static(libraries)))
+        return add_on(values.bind_address, values.port, values.secure_port, libraries)
     if values.bind_address != LOOPBACK:
         print("webui: --bind-address must be 127.0.0.1 with --kubeconfig", file=sys.stderr)
         return 2
     return page(Path(values.kubeconfig), values.port, libraries)
+
+
+def add_on(address: str, port: int, secure_port: int, libraries: Path) -> int:
+    """Serve the web UI without credentials. The page sends users' objects only to `secure_port`."""
+    from pki.selfsigned import serving_pair  # `hardway open` starts faster without it
+
+    server, tls = Static(libraries), tlsutil.server_context(*serving_pair("webui"))
+
+    async def serve() -> None:
+        plain = run(address, port, lambda _: server)
+        await tasks.until_one_returns(plain, run(address, secure_port, lambda _: server, tls))
+
+    return tasks.run(serve)
 
 
 def fetch_libraries() -> Path:

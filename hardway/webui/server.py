@@ -223,7 +223,9 @@ async def _copy_body(source: Peer, target: Peer) -> None:
     await target.send(h11.EndOfMessage())
 
 
-async def run(host: str, port: int, serving: Callable[[int], Static]) -> None:
+async def run(
+    host: str, port: int, serving: Callable[[int], Static], tls: ssl.SSLContext | None = None
+) -> None:
     """Listen on `host` and `port` (0 for any free port), and serve connections until cancelled.
 
     `serving` is called with the bound port and returns the server to use. Raises OSError if binding fails.
@@ -246,7 +248,7 @@ async def run(host: str, port: int, serving: Callable[[int], Static]) -> None:
                 background.spawn("connection", connection(self))
 
         loop = asyncio.get_running_loop()
-        listening = await loop.create_server(Accepted, **server_address(host, port))
+        listening = await loop.create_server(Accepted, ssl=tls, **server_address(host, port))
         chosen = serving(int(listening.sockets[0].getsockname()[1]))
         async with listening:
             await listening.serve_forever()

@@ -181,6 +181,9 @@ def test_the_add_on_serves_the_page_with_its_libraries(page: Page, cluster: Clus
             add_on.retype("  name: shell\n", "  name: shell\n  labels: {through: proxy}\n")
             add_on.submit()
             add_on.shows("Saved.")
+            asked = page.browser.run("return performance.getEntriesByType('resource').map(({name}) => name)")
+            questions = [url for url in asked if url.endswith(("/proxy/manifests", "/proxy/why"))]
+            assert questions and all("/services/https:" in url for url in questions), questions
             add_on.click(".tabs a", "Terminal")
             add_on.shows("not allowed to open a terminal")
         finally:

@@ -181,7 +181,7 @@ def test_the_services_of_add_ons_come_before_their_pods_and_dns_comes_first(
 ) -> None:
     assert goals_of(SMALL, hosts)[DNS_SERVICE].probe() is None
     written = [each.partition("?")[0].split("/")[-2:] for each in server.writes]
-    assert written == [["services", "kube-dns"], ["services", "webui"]]
+    assert written == [["services", name] for name in ("kube-dns", "webui", "webui-tls")]
 
 
 def test_the_manager_gets_all_add_ons_at_once_except_removed_ones(

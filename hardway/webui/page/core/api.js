@@ -7,6 +7,9 @@ import { parseJson, toJson } from "./json.js";
 // Behind the API server's service proxy, the API's root is the part of the URL before the proxy's path.
 const PROXY = /\/api\/v1\/namespaces\/[^/]+\/services\/[^/]+\/proxy\/.*$/;
 const ROOT = PROXY.test(location.pathname) ? location.pathname.replace(PROXY, "") : "";
+// The API server reaches the add-on's second Service over TLS. What the page asks can contain Secrets.
+const SERVER = PROXY.test(location.pathname)
+  ? location.pathname.replace(/\/services\/[^/]+\/proxy\/.*$/, "/services/https:webui-tls:https/proxy/") : "";
 const REQUEST_TIMEOUT = 65_000;  // a little longer than the API server's own
 const HEARTBEAT_INTERVAL = 2000;
 const HEARTBEAT_TIMEOUT = 8000;
@@ -69,7 +72,7 @@ export const find = (path, options) => read(path, options).catch((error) => {
 });
 
 // Sends a request to the page's own server, which has no credentials.
-export const askServer = async (path, options) => jsonOf(await request(path, options));
+export const askServer = async (path, options) => jsonOf(await request(SERVER + path, options));
 
 // Writes an object or a patch, rejecting unknown fields as kubectl does. Returns the result and the API's warnings.
 export async function write(path, options) {
