@@ -60,6 +60,8 @@ test-ci: $(TESTS)
 	@$(PYTEST) --part medium --part ci
 
 test-all: $(TESTS) $(DOCS) ## Run all tests, or resume an interrupted run; ONLY=tests/bare selects some
+	@# After a change to the source of the images, each cluster would otherwise build them.
+	@$(MAKE) --no-print-directory test-images
 	@$(PYTEST) --resume --hypothesis-profile=seeded $(ONLY)
 
 programs: $(TESTS) ## Fetch Go, client-go, Helm and the real daemons for tests and benchmarks
@@ -75,7 +77,7 @@ test-all: $(GROUP)fresh $(GROUP)locales
 # It takes a core for more than an hour, so it is no part of `test-all`.
 GUEST ?= /var/tmp/hardway-guest
 # Each word is for one guest, and two guests run at a time. `net_cls` must be the last part in its guest.
-GUEST_PARTS ?= root_tests "packages rootless readme" "cgroups bare_pod container net_cls" nodes bare partitions
+GUEST_PARTS ?= root_tests "packages rootless readme" "cgroups bare_pod container net_cls" nodes bare scenarios
 test-guest: ## Follow the README on a stock Debian 14 in qemu, as a user with sudo
 	@tests/guest/guest.sh build "$(GUEST)"
 	@printf 'tests/guest/checks.sh %s\n' $(GUEST_PARTS) | xargs -d '\n' -n 1 -P 2 tests/guest/guest.sh run "$(GUEST)"

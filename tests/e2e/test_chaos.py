@@ -55,6 +55,7 @@ def test_power_loss_and_up(cluster: Cluster) -> None:
     cluster.kubectl("delete", "deployment/again", "configmap/survivor")
 
 
+@pytest.mark.needs("guest")  # its scenario is the first half of `minority-partition`
 def test_an_etcd_cluster_that_serves_stale_reads_is_found_out(cluster: Cluster, tmp_path: Path) -> None:
     """All members are replaced by ones that serve reads without asking the others."""
     file = tmp_path / "stale.yaml"

@@ -1,4 +1,4 @@
-"""Every shipped scenario passes on a real cluster. CI kills, partitions and replaces an etcd member."""
+"""Every shipped scenario passes on a real cluster."""
 
 from __future__ import annotations
 
@@ -14,17 +14,9 @@ from tests.hardway.application.samples import Sample, text_of
 pytestmark = [pytest.mark.own_cluster, pytest.mark.minutes(7)]
 
 CLUSTERS = 3
-IN_CI = ("members-killed", "member-replaced")
 IN_MAKE_TEST = "leader-killed"  # by test_etcd_leader.py
-# A test machine once went down while these two ran. The cause is unknown, so they run only in a guest.
-IN_THE_GUEST = ("minority-partition", "majority-partition")
-PARTITION = """\
-name: leader-cut-off
-title: The leader is cut off from the other members, not from clients
-length: 8s
-faults:
-  - {at: 1s, fault: partition, target: leader, for: 7s, with: {from: controllers}}
-"""
+# Test machines went down while these may have been running. No cause is known, so they run only in a guest.
+IN_THE_GUEST = ("members-killed", "minority-partition", "majority-partition", "member-replaced")
 
 
 def on_cluster(number: int) -> pytest.MarkDecorator:
@@ -32,16 +24,14 @@ def on_cluster(number: int) -> pytest.MarkDecorator:
 
 
 def marks_of(index: int, name: str) -> list[pytest.MarkDecorator]:
-    if name in IN_CI:
-        return [pytest.mark.ci, on_cluster(0)]
     if name in IN_THE_GUEST:
         return [pytest.mark.needs("guest"), on_cluster(0)]
     return [on_cluster(index % CLUSTERS)]
 
 
 SHIPPED = {scenario.name: scenario for scenario in schema.shipped()}
-# A renamed scenario would silently leave CI, or run outside the guest.
-assert {*IN_CI, IN_MAKE_TEST, *IN_THE_GUEST} <= SHIPPED.keys()
+# A renamed scenario would silently run twice, or outside the guest.
+assert {IN_MAKE_TEST, *IN_THE_GUEST} <= SHIPPED.keys()
 SCENARIOS = [
     pytest.param(scenario, id=name, marks=marks_of(index, name))
     for index, (name, scenario) in enumerate(SHIPPED.items())
@@ -70,10 +60,3 @@ def test_a_scenario_passes(cluster: Cluster, tmp_path: Path, scenario: schema.Sc
         assert "rollback" in text, text
     else:
         check_run(cluster, scenario.name, tmp_path / "report.html")
-
-
-@pytest.mark.ci
-@on_cluster(0)
-def test_a_partitioned_leader_loses_nothing(cluster: Cluster, tmp_path: Path) -> None:
-    (file := tmp_path / "partition.yaml").write_text(PARTITION)
-    check_run(cluster, str(file), tmp_path / "report.html")

@@ -149,9 +149,9 @@ root_tests() {
 }
 
 # The chaos scenarios that run on no other test machine. A skipped test does not count.
-partitions() {
-    check "the scenarios with a partitioned quorum" says '\b2 passed' \
-        pytest_as_root tests/e2e/test_chaos_scenarios.py -k 'minority-partition or majority-partition'
+scenarios() {
+    check "the scenarios that only a guest runs" says '\b5 passed' pytest_as_root tests/e2e/test_chaos{,_scenarios}.py \
+        -k 'members-killed or minority-partition or majority-partition or member-replaced or serves_stale_reads'
 }
 
 # The only part for the arm64 guest, where it runs as root.

@@ -32,6 +32,7 @@ def run(folder: Path, store: str, seconds: float, *more: str) -> tuple[int, str]
     return done.returncode, done.stdout + done.stderr
 
 
+@pytest.mark.ci
 def test_etcdlite_keeps_its_promises_under_faults(tmp_path: Path) -> None:
     status, output = run(tmp_path, "etcdlite", 20, "--seed=1", "--gap=1")
     assert status == 0, output

@@ -12,6 +12,7 @@ REMEDIES = {
     "/dev/loop-control": PRIVILEGED,
     "cgroup-limits": PRIVILEGED,
     "tun": PRIVILEGED,
+    "guest": "run `make test-guest GUEST_PARTS=scenarios`",
     "ipvs": "load the kernel module ip_vs",
     "br_netfilter": "load that kernel module",
     "bridge-nftables": "use a kernel with nftables for bridges",
