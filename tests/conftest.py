@@ -57,7 +57,7 @@ os.register_at_fork = forkhooks.without_tracing_hooks(os.register_at_fork)
 
 # No example has a deadline, and every run has the same examples. `make test-all` draws them with its seed.
 settings.register_profile(
-    "seeded", deadline=None, suppress_health_check=[HealthCheck.too_slow], database=None
+    "seeded", deadline=None, suppress_health_check=[HealthCheck.too_slow], database=None, derandomize=False
 )
 settings.register_profile("fixed", settings.get_profile("seeded"), derandomize=True)
 settings.load_profile("fixed")
