@@ -23,10 +23,9 @@ import httpx
 from componentbase import tlsutil
 from pki.layout import ClusterNames, Inventory, generate
 from tests.support import commandlines
-from tests.support.launcher import Daemon
+from tests.support.launcher import START_SECONDS, Daemon
 from tests.support.ports import free_port
 
-START_SECONDS = 30.0
 OURS = (sys.executable, "-m", "apiserver")
 
 

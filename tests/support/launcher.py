@@ -19,7 +19,7 @@ from pathlib import Path
 from tests.programs.identity import GO_PACKAGES, assert_real_process
 
 ROOT = Path(__file__).resolve().parents[2]
-START_SECONDS = 30.0
+START_SECONDS = 120.0  # beside three clusters, the real API server has needed more than 30
 STOP_SECONDS = 30.0
 POLL_SECONDS = 0.02
 
