@@ -4,7 +4,7 @@ Most files share a cluster with others (groups.py). A file that breaks its clust
 Both marks take keywords: `hosts` selects some of the hosts, those in `real_kubelets` run that program, and
 the others are fields of the topology.
 
-If a shared cluster does not start, the run ends. After a failed test, the logs of the cluster are kept.
+If a shared cluster does not start, its other tests do not run. A failed test keeps the cluster's logs.
 """
 
 from __future__ import annotations
@@ -142,6 +142,6 @@ def cluster(request: pytest.FixtureRequest, _clusters: Clusters) -> Iterator[Clu
     try:
         shared = _clusters.of(request.node.get_closest_marker("fork_group", groups.CORE.mark))
     except pytest.fail.Exception:  # each further file would wait for the same failure
-        request.session.shouldfail = "the shared cluster did not start, so no further test runs"
+        request.session.shouldfail = "the shared cluster did not start, so its other tests do not run"
         raise
     yield shared

@@ -13,7 +13,7 @@ from tests.e2e.cluster import ONE_CONTROLLER
 # The autoscaling lab has the default periods.
 FAST_AUTOSCALING = {
     "controllers": {"flags": {"horizontal-pod-autoscaler-sync-period": "3s"}},
-    "metricsserver": {"flags": {"metric-resolution": "10s"}},
+    "metricsserver": {"flags": {"metric-resolution": "10s", "kubelet-request-timeout": "8s"}},
 }
 
 CORE = pytest.mark.fork_group("e2e-core")

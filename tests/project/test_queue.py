@@ -94,6 +94,15 @@ def test_clusters_run_beside_each_other_and_beside_the_tests_that_compute(tmp_pa
     assert (code, log[-3:]) == (0, list("+d-")), output
 
 
+def test_a_cluster_that_gives_up_ends_only_its_own_unit(tmp_path: Path) -> None:
+    give_up = "request.session.shouldfail = 'no cluster'; assert False"
+    write(tmp_path, "a", "cluster", "fork_group('one')", fixture="request", body=give_up)
+    write(tmp_path, "b", "cluster", "fork_group('one')")
+    write(tmp_path, "c", "cluster")
+    code, output, log = run(tmp_path, "--forks=1")
+    assert (code, "".join(log)) == (1, "+a-+c-") and "no cluster" in output
+
+
 @pytest.mark.needs("git")
 @pytest.mark.parametrize("change", ["nothing", "seed", "source"])
 def test_an_interrupted_run_resumes_with_its_results(tmp_path: Path, change: str) -> None:

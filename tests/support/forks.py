@@ -50,7 +50,7 @@ class _Warning(NamedTuple):
 
 
 class _Stop(NamedTuple):
-    """A fork asks to end the run early, as `session.shouldfail` does without forks."""
+    """A fork ends early, because a test has set `session.shouldfail`."""
 
     reason: str
 
@@ -148,8 +148,10 @@ class _Run:
                 self._units[unit.lane].append(unit)
                 self._ending_with[unit.items[-1].nodeid] = unit
         if resumed:
-            reporter = self._config.pluginmanager.getplugin("terminalreporter")
-            reporter.write_line(f"The results of {resumed} tests are those of an interrupted run.")
+            self._say(f"The results of {resumed} tests are those of an interrupted run.")
+
+    def _say(self, line: str) -> None:
+        self._config.pluginmanager.getplugin("terminalreporter").write_line(line)
 
     def _fill_lanes(self) -> bool:
         """Start the units that may run now. Returns False when nothing runs any more."""
@@ -193,8 +195,10 @@ class _Run:
                 os.waitpid(fork.pid, 0)
             case str():
                 fork.test = message
-            case _Stop(reason):
+            case _Stop(reason) if fork.lane is Lane.COMPUTING:
                 self._session.shouldfail = reason
+            case _Stop(reason):  # this fork has only one unit, and the others do not depend on it
+                self._say(reason)
             case _Warning():
                 _record_warning(self._config, message)
             case _:
