@@ -25,6 +25,6 @@ def release(request: pytest.FixtureRequest) -> Version:
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Of the tests with hosts, keep those of the newest release and a sample of the others."""
     with_hosts = [item for item in items if item.path.parent == HERE and part_of(item) == "cluster"]
-    older = [item for item in with_hosts if item.callspec.params["release"] != RELEASES[-1]]
-    left_out = set(older) - set(sample(older, 1))
+    chosen = {RELEASES[-1], *sample(RELEASES[:-1], 1)}
+    left_out = {item for item in with_hosts if item.callspec.params["release"] not in chosen}
     items[:] = [item for item in items if item not in left_out]

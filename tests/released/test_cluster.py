@@ -135,7 +135,8 @@ def test_its_state_and_its_backup_open(release: Version, cluster: Cluster) -> No
     programs_then = Path(release.interpreter).parent
     if not (programs_then / "containerd").exists():  # earlier releases used the distribution's containerd
         programs_then = debs.unpacked("containerd") / "usr/bin"
-    run(["env", f"PATH={programs_then}:{os.environ['PATH']}", *then, "up"], timeout=400)
+    # The hosts of the first releases inherit TMPDIR, but do not have that folder.
+    run(["env", "--unset=TMPDIR", f"PATH={programs_then}:{os.environ['PATH']}", *then, "up"], timeout=400)
     assert runs_containerd(cluster, programs_then / "containerd")
     cluster.kubectl("apply", "-f", "-", stdin=KEPT)
     cluster.kubectl("rollout", "status", "deployment/kept", "--timeout=120s", timeout=150)
