@@ -71,11 +71,12 @@ table %s hardway-loopback {
 """
 # The kernel reports a missing route to a host only once a second, so most connections would hang. After a
 # start, a webhook would then delay the write of the cloud controller's Lease, without which no route is made.
+# The hook also sees frames that are only bridged, when a host has its own route to another host's pods.
 UNROUTED_PODS = """\
 table ip hardway-unrouted {
     chain prerouting {
         type filter hook prerouting priority 0;
-        ip daddr %s fib daddr oif missing reject with icmp type net-unreachable
+        ether daddr %s ip daddr %s fib daddr oif missing reject with icmp type net-unreachable
     }
 }
 """
@@ -166,7 +167,8 @@ def open_router(path: Path, network: Network) -> bool:
     path.touch(mode=0o600)
     _pin_fresh(path, ROUTER_SYSCTLS | (IPV6_SYSCTLS if network.ipv6 else {}))
     run(path, router_plan(network))
-    feed(path, ["nft", "-f", "-"], UNROUTED_PODS % network.pods)  # if this fails, the kernel's reports remain
+    rule = UNROUTED_PODS % (mac_address(network.router.ip), network.pods)
+    feed(path, ["nft", "-f", "-"], rule)  # if this fails, the kernel's reports remain
     return True
 
 
