@@ -5,8 +5,11 @@ So these functions look into the program's file, or into that from which a proce
 
 from __future__ import annotations
 
+import functools
 import mmap
+import re
 import shlex
+import subprocess
 from pathlib import Path
 
 GO_PACKAGES = {
@@ -25,10 +28,32 @@ GO_PACKAGES = {
 _MARKS = {name: f"path\t{package}" for name, package in GO_PACKAGES.items()} | {"nginx": "nginx version: "}
 
 
-def assert_real_file(name: str, path: str | Path) -> None:
+_VERSION_ARGUMENTS = {
+    "kubectl": ("version", "--client"),
+    "helm": ("version",),
+    "kubeadm": ("version", "-oshort"),
+}
+
+
+def numbers(text: str) -> tuple[int, ...]:
+    """The major and minor numbers of the first version in the text."""
+    found = re.search(r"(\d+)\.(\d+)", text)
+    return tuple(map(int, found.groups())) if found else ()
+
+
+@functools.cache
+def version(program: Path) -> tuple[int, ...]:
+    command = [program, *_VERSION_ARGUMENTS.get(program.name, ("--version",))]
+    return numbers(subprocess.run(command, capture_output=True, text=True, timeout=60).stdout)
+
+
+def is_real_file(name: str, path: str | Path) -> bool:
     with Path(path).open("rb") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as content:
-        is_real = content.rfind(_MARKS[name].encode()) >= 0
-    assert is_real, f"{Path(path).resolve()} is not the real {name}"
+        return content.rfind(_MARKS[name].encode()) >= 0
+
+
+def assert_real_file(name: str, path: str | Path) -> None:
+    assert is_real_file(name, path), f"{Path(path).resolve()} is not the real {name}"
 
 
 def assert_real_process(name: str, pid: int) -> None:

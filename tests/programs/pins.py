@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -11,6 +12,7 @@ from typing import ClassVar
 
 from deploy.system import debs, pinned
 from deploy.system.pinned import NODE, Conda, Debian13, Source
+from tests.programs import identity
 
 VERSION_IS_GONE = re.compile(r"Version '.+' for '.+' was not found")  # apt's error
 
@@ -120,12 +122,25 @@ SOURCES = tuple(dict.fromkeys(NEEDS.values()))
 
 
 def path_entry(need: str) -> Path | None:
-    """The folder that has only this program. None if it is not pinned, or not fetched."""
+    """The folder of the program to use. None if it is not pinned, or not fetched.
+
+    A real daemon of a newer minor version on the PATH is preferred. A fetched one is alone in its folder.
+    """
     if need not in PROGRAMS:
         return None
     source, program = PROGRAMS[need]
-    folder = pinned.folder_of(source) / "path" / Path(program).name
-    return folder if folder.is_dir() else None
+    name = Path(program).name
+    folder = pinned.folder_of(source) / "path" / name
+    if not folder.is_dir():
+        return None
+    own = shutil.which(name) if name in identity.GO_PACKAGES else None
+    if (
+        own
+        and identity.is_real_file(name, own)
+        and identity.version(Path(own)) > identity.version(folder / name)
+    ):
+        return Path(own).parent
+    return folder
 
 
 def gopath() -> Path | None:

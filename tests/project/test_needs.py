@@ -26,7 +26,7 @@ import pytest
 from deploy.system import debs
 from deploy.system.pinned import CLIENT, Conda, FetchError, conda_url, fetch, home
 from tests.programs import __main__ as programs
-from tests.programs import pins
+from tests.programs import identity, pins
 from tests.support import needs, skips
 
 FILE = "sample-1.0-0.conda"
@@ -81,6 +81,25 @@ def test_a_program_is_on_the_path_only_while_it_is_required(pinned: Conda) -> No
         assert subprocess.check_output(["sample"], text=True) == "fetched\n"
         assert shutil.which("neighbour") is None
     assert os.environ["PATH"] == before
+
+
+@pytest.mark.needs("x86-64")
+@pytest.mark.parametrize(
+    ("package", "version", "used"),
+    [("real", "1.37.0", (1, 37)), ("real", "1.33.9", (1, 34)), ("ours", "1.37.0", (1, 34))],
+)
+@pytest.mark.usefixtures("pinned")
+def test_only_a_newer_real_daemon_on_the_path_replaces_the_fetched_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, package: str, version: str, used: tuple[int, int]
+) -> None:
+    assert programs.fetch_missing("x86_64") == 0
+    (pins.path_entry("sample") / "sample").write_text("#!/bin/sh\necho Sample v1.34.3\n")
+    (tmp_path / "sample").write_text(f"#!/bin/sh\necho Sample v{version}\n# {package}\n")
+    (tmp_path / "sample").chmod(0o755)
+    monkeypatch.setitem(identity.GO_PACKAGES, "sample", "real")
+    monkeypatch.setitem(identity._MARKS, "sample", "# real")
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    assert needs.version_of("sample") == used
 
 
 @pytest.mark.needs("x86-64")

@@ -4,6 +4,7 @@ A need is a name of the tables below, an absolute path, or else a program, such 
 A test fails if a program or file is missing. It is skipped only for a trait that no set-up can give.
 
 A program of `tests/programs/pins.py` is on the PATH only while a test or fixture that names it runs.
+A newer real daemon on your own PATH takes its place.
 """
 
 from __future__ import annotations
@@ -12,7 +13,6 @@ import contextlib
 import ctypes
 import functools
 import os
-import re
 import shutil
 import subprocess
 from collections.abc import Callable, Mapping
@@ -129,7 +129,6 @@ FILES: Mapping[str, Callable[[], bool]] = {
 IMPLIED = {"client-go": ("go",), "kube-apiserver": ("etcd>=3.5",), "ipvs": ("ipvsadm",)}
 """The needs that come with another one. With an older etcd, kube-apiserver serves no watch lists."""
 FETCHED = set(pins.NEEDS)
-VERSION_ARGUMENTS = {"kubectl": ("version", "--client"), "helm": ("version",)}
 
 scopes: list[contextlib.ExitStack] = []
 """The running test, and the fixtures that are being set up. The last one undoes what `require` does."""
@@ -146,17 +145,13 @@ def is_met(need: str) -> bool:
     if pins.path_entry(need):
         return True
     program, _, least = need.partition(">=")
-    return shutil.which(program) is not None and (not least or _version(program) >= _numbers(least))
+    return shutil.which(program) is not None and (not least or version_of(program) >= identity.numbers(least))
 
 
-def _version(program: str) -> tuple[int, ...]:
-    command = [program, *VERSION_ARGUMENTS.get(program, ("--version",))]
-    return _numbers(subprocess.run(command, capture_output=True, text=True, timeout=60).stdout)
-
-
-def _numbers(text: str) -> tuple[int, ...]:
-    found = re.search(r"(\d+)\.(\d+)", text)
-    return tuple(map(int, found.groups())) if found else ()
+def version_of(need: str) -> tuple[int, ...]:
+    """The major and minor version of the program that a test with this need gets, such as (1, 37)."""
+    program = shutil.which(need.partition(">=")[0], path=pins.path_entry(need))
+    return identity.version(Path(program)) if program else ()
 
 
 def require(*needs: str) -> None:
