@@ -19,7 +19,7 @@ from apimachinery.schema import TABLE_NAME, facts, fieldnumbers, typestub
 from apimachinery.schema.additions import ADDITIONS
 from apimachinery.schema.extend import extend
 
-LEVEL = "v1.36.0"
+LEVEL = "v1.37.0"
 DOCUMENT = f"kubernetes-json-schema/{LEVEL}-local/_definitions.json"  # its path in the package
 
 # Group version -> prefix of its definitions. The table has only these group versions.
@@ -44,11 +44,15 @@ PREFIXES = {
     "rbac_v1": "io.k8s.api.rbac.v1",
     "resource_v1": "io.k8s.api.resource.v1",
     "scheduling_v1": "io.k8s.api.scheduling.v1",
+    "scheduling_v1alpha3": "io.k8s.api.scheduling.v1alpha3",
     "storage_v1": "io.k8s.api.storage.v1",
+    "storagemigration_v1": "io.k8s.api.storagemigration.v1",
     "apiextensions_v1": "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1",
     "apiregistration_v1": "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1",
     "meta_v1": "io.k8s.apimachinery.pkg.apis.meta.v1",
 }
+# Of a version that is not served, the table has only the types that others refer to. Their names begin so.
+_ONLY = {"scheduling_v1alpha3": ("WorkloadPodGroup", "TopologyConstraint")}
 # References to these types become scalars, or values that are stored unchanged.
 _SHARED = {
     "io.k8s.apimachinery.pkg.api.resource.Quantity": "quantity",
@@ -110,7 +114,8 @@ def build_table() -> dict[str, Any]:
         numbers = fieldnumbers.read(here / "numbers", module)
         for name, schema in document.items():
             home, _, short = name.rpartition(".")
-            if home == prefix and name not in _SHARED and schema.get("properties"):
+            wanted = home == prefix and short.startswith(_ONLY.get(module, ""))
+            if wanted and name not in _SHARED and schema.get("properties"):
                 entry = table[name] = _definition(schema, document)
                 _state_zeros(entry, module, short, known)
                 _number(entry, numbers.get(short, {}))

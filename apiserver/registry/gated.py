@@ -74,7 +74,7 @@ FIELDS: Mapping[tuple[str, str, str], Mapping[str, str]] = {
     ("coordination.k8s.io", "leases", ""): {"CoordinatedLeaderElection": "spec.strategy|preferredHolder"},
     ("resource.k8s.io", "resourceslices", ""): {
         "DRAListTypeAttributes": "spec.devices.*.attributes.*.bools|ints|strings|versions",
-        "DRANodeAllocatableResources": "spec.devices.*.nodeAllocatableResourceMappings",
+        "DRANodeAllocatableResources": "spec.devices.*.nodeAllocatableResources",
     },
     ("storage.k8s.io", "csidrivers", ""): {
         "CSIServiceAccountTokenSecrets": "spec.serviceAccountTokenInSecrets",

@@ -23,7 +23,7 @@ def table() -> Table:
 
 
 def test_every_field_of_the_document_is_in_the_table(table: Table) -> None:
-    homes = set(generate.PREFIXES.values())
+    homes = {prefix for module, prefix in generate.PREFIXES.items() if "alpha" not in module}
     for name, schema in generate.read_document().items():
         if name.rpartition(".")[0] in homes and "properties" in schema:
             assert set(table[name].fields) == set(schema["properties"]), name
