@@ -94,26 +94,26 @@ def _gates() -> Iterator[str]:
     def listed(names: Iterable[str]) -> str:
         return ", ".join(f"`{name}`" for name in sorted(names))
 
-    yield from ("## Feature gates", "", "Every daemon accepts each gate of 1.36 with its default.")
+    def current(state: str) -> dict[str, str]:
+        found = gates.in_state(state)
+        return {name: text for name, text in found.items() if gates.is_known(name, MINORS[-1])}
+
+    newest = f"1.{MINORS[-1]}"
+    yield from ("## Feature gates", "", f"Every daemon accepts each gate of {newest} with its default.")
     yield "The API server can enable the following gates that are off by default, and then stores"
     yield from ("their fields. If an entry names a missing part, the other daemons refuse that gate.", "")
     for name, lack in gates.OPTIONAL.items():
         yield f"- `{name}`: {lack}" if lack else f"- `{name}`"
-    yield ""
-    yield from (
-        f"These gates can be disabled, which mostly affects only the API server: {listed(gates.SWITCHABLE)}",
-        "",
-        "Always on:",
-        "",
-    )
-    for part, names in gates.WORKING.items():
-        yield f"- {part}: {listed(names)}"
-    yield from ("", f"These gates accept both values, and have no effect: {listed(gates.INNER)}")
+    yield from ("", f"These gates are on, and can be disabled: {listed(gates.SWITCHABLE)}")
+    yield from ("", f"These gates are always on: {listed(current('on'))}")
+    yield from ("", f"These gates accept both values, and have no effect: {listed(current('inner'))}")
     yield from ("", "These gates are on in Kubernetes, but not implemented. Setting one is logged:", "")
-    for names, effect in gates.ABSENT.items():
-        yield f"- {listed(names)}: {effect}"
-    fixed = set(gates.turned_on_after(MINORS[0])) - set(gates.SWITCHABLE)
-    yield from ("", "## Emulating 1.34 or 1.35", "")
+    missing = current("absent")
+    for effect in dict.fromkeys(missing.values()):
+        yield f"- {listed(name for name in missing if missing[name] == effect)}: {effect}"
+    fixed = set(gates.turned_on_after(MINORS[0])) & gates.in_state("on").keys()
+    removed = (name for name in gates.GATES if not gates.is_known(name, MINORS[-1]))
+    yield from ("", "## Emulating an older version", "")
     yield "The API server, the scheduler and the controller manager accept `--emulated-version=1.34`."
     yield "It changes the served resources, the gates that can be disabled, and `emulationMinor`"
     yield "in `/version`."
@@ -122,10 +122,12 @@ def _gates() -> Iterator[str]:
     yield f"reads it from `{VARIABLE}`, as in [images and packages](kubeadm.md)."
     yield "`hardway version` still prints the version"
     yield "of the source code."
-    yield "Schemas, storage versions, built-in roles, flags, messages and static pods stay those of 1.36."
+    yield f"Schemas, storage versions, built-in roles, flags, messages and static pods stay as in {newest}."
     yield "Only a CRD's failed CEL rule has the message of the emulated version."
     yield "`MutatingAdmissionPolicy=true` then serves `v1` too."
     yield from (f"These gates stay on, although 1.34 has them off: {listed(fixed)}", "")
+    yield f"{newest} has removed these gates. A cluster of an older version still accepts them, but"
+    yield from (f"`--emulated-version` does not, as in Kubernetes: {listed(removed)}", "")
 
 
 def _missing() -> Iterator[str]:

@@ -15,7 +15,7 @@ from componentbase import gates, version
 def _values(feature_gates: Sequence[str], minor: int) -> dict[str, bool]:
     given = gates.parse(feature_gates)
     defaults = gates.VALUES | dict.fromkeys(gates.turned_on_after(minor), False)
-    names = (*gates.SWITCHABLE, *gates.OPTIONAL, *gates.OFF)
+    names = (*gates.SWITCHABLE, *gates.OPTIONAL, *gates.in_state("off"))
     return {name: bool(given.get(name, defaults[name])) for name in names}
 
 

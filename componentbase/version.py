@@ -11,8 +11,8 @@ import platform
 import re
 
 VERSION = "0.10.0"  # the build reads it here
-SOURCE_VERSION = "v1.36.0+hardway"  # what the sources implement, whichever release they emulate
-MINORS = (34, 35, 36)  # those that can be emulated
+SOURCE_VERSION = "v1.37.0+hardway"  # what the sources implement, whichever release they emulate
+MINORS = (34, 35, 36, 37)  # those that can be emulated
 VARIABLE = "HARDWAY_KUBERNETES_VERSION"
 _RELEASE = re.compile(r"v?1\.(?P<minor>\d\d)(?P<patch>\.[1-9]?\d(-(alpha|beta|rc)\.\d)?)?", re.ASCII)
 

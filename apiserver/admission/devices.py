@@ -32,7 +32,6 @@ MISSING_FIELDS = {
         resource: {f"{devices}.{path}": fields for path, fields in _IN_CLAIM.items()}
         for resource, devices in PATHS.items()
     },
-    "deviceclasses": {"spec": {"extendedResourceName": "DRAExtendedResource"}},
     "resourceslices": {
         "spec": resourceclaims.UNSUPPORTED_IN_SLICE,
         "spec.devices.*": resourceclaims.UNSUPPORTED_IN_DEVICE,

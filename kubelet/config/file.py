@@ -408,8 +408,8 @@ def _feature_gates(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
     for name, value in tree.items():
         if name == "KubeletInUserNamespace":
             continue  # it makes the real kubelet ignore errors that this one does not have
-        if name not in gates.VALUES:
-            raise ConfigurationError(f"featureGates: unrecognized feature gate: {name}")
+        if not gates.is_known(name):
+            raise ConfigurationError(f"featureGates: {gates.refusal(name, value)}")
         if not gates.accepts(name, value):
             raise ConfigurationError(f"featureGates.{name}: {value!r} is not supported")
     values["feature_gates"] = gates.as_flag(tree)

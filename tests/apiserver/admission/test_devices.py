@@ -82,13 +82,11 @@ def test_a_field_of_a_missing_feature_gets_a_warning() -> None:
         spec = {"driver": "gpu.example", "nodeName": "n1", "pool": pool, "devices": [{"name": "d", **fields}]}
         return {"metadata": {"name": "s"}, "spec": spec}
 
-    extended = {"metadata": {"name": "gpu"}, "spec": {"extendedResourceName": "example.com/gpu"}}
     writes = [
         (CLAIMS, claim(tolerations=[{"operator": "Exists"}]), ""),
         (CLAIMS, claim(capacity={"requests": {"memory": "1"}}), "DRAConsumableCapacity"),
         (SLICES, with_device(bindsToNode=False), ""),
         (SLICES, with_device(bindsToNode=True), "DRADeviceBindingConditions"),
-        ("/apis/resource.k8s.io/v1/deviceclasses", extended, "DRAExtendedResource"),
     ]
 
     async def test(api: Harness) -> None:
