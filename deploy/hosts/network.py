@@ -123,7 +123,20 @@ def host_plan(host: Host, network: Network) -> list[str]:
         *_ipv6_address(network, host.address, "eth0"),
         "link set eth0 up",
         *(f"route add default via {gateway}" for gateway in network.addresses_of(str(network.router.ip))),
+        *_balancer_route(network, host.address),
     ]
+
+
+def _balancer_route(network: Network, address: str) -> list[str]:
+    """Return the `ip` command that lets a host use load balancers in 127.0.0.0/8.
+
+    The proxy translates such a connection to a pod. Its source would be 127.0.0.1, and the kernel sends no
+    packet with that source out of the host. So the route sets the host's own address as the source.
+    """
+    balancers = network.load_balancers
+    if balancers is None or not balancers.is_loopback:
+        return []
+    return [f"route replace local {balancers} dev lo src {address}"]
 
 
 def _ipv6_address(network: Network, address: str, device: str) -> list[str]:

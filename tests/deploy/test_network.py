@@ -45,6 +45,7 @@ def test_a_host_has_its_address_and_one_default_route() -> None:
         "address add 10.240.0.21/24 dev eth0",
         "link set eth0 up",
         "route add default via 10.240.0.1",
+        "route replace local 127.240.1.0/27 dev lo src 10.240.0.21",
     ]
 
 
@@ -158,3 +159,20 @@ def test_the_kubelet_keeps_a_pod_from_the_loopback_of_its_node(has_nft: bool) ->
         assert arrives(pod, "10.200.0.1") and arrives(node, "127.0.0.1")
         listing = ["nft", "list", "ruleset"] if has_nft else ["iptables", "-S"]
         assert subprocess.check_output([*enter, *listing]).count(b"block incoming localnet") == 1
+
+
+@pytest.mark.needs("root", "nft")
+def test_a_host_reaches_a_pod_at_the_loopback_address_of_a_load_balancer() -> None:
+    translation = """table ip proxy { chain output {
+        type nat hook output priority -100; ip daddr 127.240.1.3 dnat to 10.200.0.2; }; }"""
+    with namespace() as router, namespace() as node, namespace() as pod:
+        of_router, of_node, of_pod = (Path(f"/proc/{pid}/ns/net") for pid in (router, node, pod))
+        assert not network.feed(of_node, ["tee", "/proc/sys/net/ipv4/conf/all/route_localnet"], "0")
+        network.run(of_router, network.router_plan(TOPOLOGY.network))
+        network.connect_host(of_router, TOPOLOGY.host("worker-1"), TOPOLOGY.network, node)
+        cable = f"link add cni0 up type veth peer name eth0 netns {pod}"
+        network.run(of_node, [cable, "address add 10.200.0.1/24 dev cni0"])
+        route = "route add default via 10.200.0.1"
+        network.run(of_pod, ["address add 10.200.0.2/24 dev eth0", "link set eth0 up", route])
+        assert not network.feed(of_node, ["nft", "-f", "-"], translation)
+        assert arrives(node, "127.240.1.3")
