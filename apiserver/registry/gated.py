@@ -12,6 +12,7 @@ Upstream: the `dropDisabledFields` of each strategy, and the options of each val
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -20,42 +21,66 @@ from apimachinery.objects import Object, controller_of
 from apimachinery.scheme import Kind
 from componentbase import features
 
-# The paths of each gate's fields. `a|b` stands for both names, and `*` for all members of a list or map.
+# The paths of each gate's fields, with spaces between them. `a|b` stands for both names, and `*` for all
+# members of a list or map.
+_PROBES = "livenessProbe|readinessProbe|startupProbe"
+_IN_CONTAINER = {
+    "ContainerRestartRules": "restartPolicy|restartPolicyRules",
+    "ContainerStopSignals": "lifecycle.stopSignal",
+    "EnvFiles": "env.*.valueFrom.fileKeyRef",
+    "GRPCContainerProbeTLS": f"{_PROBES}.grpc.mode",
+    "H2CContainerProbe": f"{_PROBES}.httpGet.protocol lifecycle.postStart|preStop.httpGet.protocol",
+    "VolumeBindMountOptions": "volumeMounts.*.bindMountOptions",
+}
+
+
+def _below(prefix: str, fields: Mapping[str, str]) -> dict[str, str]:
+    return {gate: " ".join(f"{prefix}.{path}" for path in paths.split()) for gate, paths in fields.items()}
+
+
 _IN_POD_SPEC = {
+    **_below("containers|initContainers.*", _IN_CONTAINER),
+    "AtomicWriteVolumeUserFields": """
+        volumes.*.configMap|downwardAPI|projected|secret.defaultUser
+        volumes.*.configMap|downwardAPI|secret.items.*.user
+        volumes.*.projected.sources.*.configMap|downwardAPI|secret.items.*.user
+        volumes.*.projected.sources.*.clusterTrustBundle|podCertificate|serviceAccountToken.user
+    """,
     "ClusterTrustBundleProjection": "volumes.*.projected.sources.*.clusterTrustBundle",
-    "ContainerRestartRules": "containers|initContainers.*.restartPolicy|restartPolicyRules",
-    "ContainerStopSignals": "containers|initContainers.*.lifecycle.stopSignal",
-    "EnvFiles": "containers|initContainers.*.env.*.valueFrom.fileKeyRef",
+    "EmptyDirVolumeMode": "volumes.*.emptyDir.mode",
+    "EvictionRequestAPI": "evictionResponders",
     "GenericWorkload": "schedulingGroup",
     "HostnameOverride": "hostnameOverride",
     "ImageVolume": "volumes.*.image",
     "PodCertificateRequest": "volumes.*.projected.sources.*.podCertificate",
 }
 _CONTAINER_STATUSES = "containerStatuses|initContainerStatuses|ephemeralContainerStatuses"
-
-
-def _in_pod_spec_at(prefix: str) -> dict[str, str]:
-    return {gate: f"{prefix}.{path}" for gate, path in _IN_POD_SPEC.items()}
-
-
-_IN_WORKLOAD = _in_pod_spec_at("spec.template.spec")
-_IN_NODE = {"NodeDeclaredFeatures": "status.declaredFeatures"}
+_IN_WORKLOAD = _below("spec.template.spec", _IN_POD_SPEC)
+_IN_JOB = {**_IN_WORKLOAD, "WorkloadWithJob": "spec.scheduling"}
+_IN_NODE = {
+    "InPlacePodVerticalScalingSchedulerPreemption": "spec.podPreemptionPolicy",
+    "NodeDeclaredFeatures": "status.declaredFeatures",
+}
+_IN_CLAIM = {
+    "DRADerivedAttributes": """
+        spec.devices.requests.*.exactly.derivedAttributes
+        spec.devices.requests.*.firstAvailable.*.derivedAttributes
+    """,
+}
 _TERMINATING = {"DeploymentReplicaSetTerminatingReplicas": "status.terminatingReplicas"}
 # By group, resource and subresource.
 FIELDS: Mapping[tuple[str, str, str], Mapping[str, str]] = {
     ("", "nodes", ""): _IN_NODE,
     ("", "nodes", "status"): _IN_NODE,
-    ("", "pods", ""): _in_pod_spec_at("spec"),
-    ("", "pods", "ephemeralcontainers"): {
-        "ContainerRestartRules": "spec.ephemeralContainers.*.restartPolicy|restartPolicyRules",
-        "ContainerStopSignals": "spec.ephemeralContainers.*.lifecycle.stopSignal",
-        "EnvFiles": "spec.ephemeralContainers.*.env.*.valueFrom.fileKeyRef",
-    },
+    ("", "persistentvolumeclaims", "status"): {"CSIVolumeHealth": "status.healthStatus"},
+    ("", "pods", ""): _below("spec", _IN_POD_SPEC),
+    ("", "pods", "ephemeralcontainers"): _below("spec.ephemeralContainers.*", _IN_CONTAINER),
     ("", "pods", "status"): {
+        "CSIVolumeHealth": "status.volumeHealth",
         "DRANodeAllocatableResources": "status.nodeAllocatableResourceClaimStatuses",
         "ImageVolumeWithDigest": f"status.{_CONTAINER_STATUSES}.*.volumeMounts.*.volumeStatus",
     },
-    ("", "podtemplates", ""): _in_pod_spec_at("template.spec"),
+    ("", "podtemplates", ""): _below("template.spec", _IN_POD_SPEC),
     ("", "replicationcontrollers", ""): _IN_WORKLOAD,
     ("apps", "daemonsets", ""): _IN_WORKLOAD,
     ("apps", "deployments", ""): _IN_WORKLOAD,
@@ -69,17 +94,26 @@ FIELDS: Mapping[tuple[str, str, str], Mapping[str, str]] = {
     ("autoscaling", "horizontalpodautoscalers", ""): {
         "HPAConfigurableTolerance": "spec.behavior.*.tolerance"
     },
-    ("batch", "cronjobs", ""): _in_pod_spec_at("spec.jobTemplate.spec.template.spec"),
-    ("batch", "jobs", ""): _IN_WORKLOAD,
+    ("batch", "cronjobs", ""): _below("spec.jobTemplate", _IN_JOB),
+    ("batch", "jobs", ""): _IN_JOB,
     ("coordination.k8s.io", "leases", ""): {"CoordinatedLeaderElection": "spec.strategy|preferredHolder"},
+    ("resource.k8s.io", "resourceclaims", ""): _IN_CLAIM,
+    ("resource.k8s.io", "resourceclaims", "status"): {
+        "DRAOptionalNodeOperations": "status.allocation.devices.results.*.skipNodeOperations",
+    },
+    ("resource.k8s.io", "resourceclaimtemplates", ""): _below("spec", _IN_CLAIM),
     ("resource.k8s.io", "resourceslices", ""): {
+        "DRADeviceCompatibilityGroups": "spec.devices.*.consumesCounters.*.compatibilityGroups",
         "DRAListTypeAttributes": "spec.devices.*.attributes.*.bools|ints|strings|versions",
         "DRANodeAllocatableResources": "spec.devices.*.nodeAllocatableResources",
+        "DRAOptionalNodeOperations": "spec.skipNodeOperations",
+        "DRAPartitionableDevicesType": "spec.partitionTypeAttribute",
     },
     ("storage.k8s.io", "csidrivers", ""): {
         "CSIServiceAccountTokenSecrets": "spec.serviceAccountTokenInSecrets",
         "VolumeLimitScaling": "spec.preventPodSchedulingIfMissing",
     },
+    ("storage.k8s.io", "csinodes", "status"): {"CSIVolumeHealth": "status.storageHealth"},
 }
 
 
@@ -91,22 +125,46 @@ def drop_disabled_fields(kind: Kind, new: Object, old: Object | None = None, sub
     ):
         # A Deployment that has kept a field would not recognise this template, and create sets without end.
         return
-    for gate, path in FIELDS.get((kind.group, kind.resource, subresource), {}).items():
-        if features.enabled(gate):
-            continue
-        steps = path.split(".")
-        places = _uses(gate, new, steps)
-        if not places or _uses(gate, old, steps):
+    key = (kind.group, kind.resource, subresource)
+    if key not in FIELDS:
+        return
+    disabled = tuple(gate for gate in FIELDS[key] if not features.enabled(gate))
+    if not _has_any(new, _tree_of(key, disabled)):  # nearly always, and one walk is cheaper than one per path
+        return
+    for gate in disabled:
+        paths = [path.split(".") for path in FIELDS[key][gate].split()]
+        places = [place for steps in paths for place in _uses(gate, new, steps)]
+        if not places or any(_uses(gate, old, steps) for steps in paths):
             continue
         for parent, name in places:
             del parent[name]
         if gate == "ContainerStopSignals":  # an emptied lifecycle goes too
-            for container, name in find_fields(new, steps[:-1]):
+            for container, name in find_fields(new, paths[0][:-1]):
                 if not container[name]:
                     del container[name]
         elif gate == "ImageVolume":
-            ((pod_spec, _),) = find_fields(new, steps[:-2])
+            ((pod_spec, _),) = find_fields(new, paths[0][:-2])
             _drop_volumes(pod_spec, {volume.get("name") for volume, _ in places})
+
+
+@functools.lru_cache(maxsize=256)
+def _tree_of(key: tuple[str, str, str], gates: Sequence[str]) -> Object:
+    """The paths of these gates as nested dicts, in which a field is an empty one."""
+    tree: Object = {}
+    for path in (path for gate in gates for path in FIELDS[key][gate].split()):
+        branches = [tree]
+        for step in path.split("."):
+            branches = [branch.setdefault(name, {}) for branch in branches for name in step.split("|")]
+    return tree
+
+
+def _has_any(value: Any, tree: Object) -> bool:
+    if "*" in tree:
+        return any(child and _has_any(child, tree["*"]) for child in _children(value, "*"))
+    for name, branch in tree.items():
+        if (child := value.get(name)) is not None and (not branch or _has_any(child, branch)):
+            return True
+    return False
 
 
 def _uses(gate: str, root: Object | None, steps: Sequence[str]) -> list[tuple[Object, str]]:

@@ -13,6 +13,7 @@ import pytest
 from apimachinery.schema import enums, facts, generate
 from apimachinery.schema.openapi import definitions_of, schemas
 from apimachinery.schema.table import Field, Table, Type, load, ref_of
+from componentbase import version
 
 CORE = "io.k8s.api.core.v1"
 
@@ -29,11 +30,9 @@ def test_every_field_of_the_document_is_in_the_table(table: Table) -> None:
             assert set(table[name].fields) == set(schema["properties"]), name
 
 
-def test_fields_of_a_newer_kubernetes_are_unknown(table: Table) -> None:
-    """Three fields of Kubernetes 1.37 are unknown; one of 1.36 is known."""
-    newer = {"EmptyDirVolumeSource.mode", "PodSpec.evictionResponders", "VolumeMount.bindMountOptions"}
-    assert {path for path in newer if _field(table, f"{CORE}.{path}")} == set()
-    assert _field(table, f"{CORE}.PodSpec.schedulingGroup")
+def test_the_table_has_the_version_that_the_daemons_report(table: Table) -> None:
+    assert version.SOURCE_VERSION.startswith(f"{generate.LEVEL}+")
+    assert _field(table, f"{CORE}.PodSpec.evictionResponders")
 
 
 def _field(table: Table, path: str) -> Field | None:

@@ -1,4 +1,4 @@
-"""Requests whose outcomes depend on a feature gate. The real kube-apiserver confirms those of 1.34."""
+"""Requests whose outcomes depend on a feature gate. The real kube-apiserver confirms them."""
 
 from __future__ import annotations
 
@@ -214,6 +214,12 @@ def _restarting(action: str) -> Object:
 
 
 _FROM_FILE = {"name": "A", "valueFrom": {"fileKeyRef": {"volumeName": "v", "path": "env", "key": "A"}}}
+_OWNED_TOKEN = {"path": "token", "user": 7654321}
+_RESPONDER = {"name": "example.com/r", "priority": 1000}
+_H2C = {"port": 80, "protocol": "HTTP2"}
+_GRPC_TLS = {"port": 80, "mode": "TLS"}
+_NO_EXEC_MOUNT = {"name": "v", "mountPath": "/v", "bindMountOptions": ["noexec"]}
+_GANG = {"schedulingPolicy": {"gang": {"minCount": 1}}}
 NEWER_FIELDS = [
     _creating_pod("HostnameOverride", "the-name", {"hostnameOverride": "the-name"}),
     _creating_pod("ContainerRestartRules", '"Never"', _restarting("Restart")),
@@ -244,6 +250,19 @@ NEWER_FIELDS = [
         tokenRequests=[{"audience": "a"}],
         serviceAccountTokenInSecrets=True,
     ),
+    _creating_pod(
+        "EmptyDirVolumeMode", '"mode":448', {"volumes": [{"name": "v", "emptyDir": {"mode": 448}}]}
+    ),
+    _creating_pod("AtomicWriteVolumeUserFields", ":7654321", _projecting(serviceAccountToken=_OWNED_TOKEN)),
+    _creating_pod("EvictionRequestAPI", "example.com/r", {"evictionResponders": [_RESPONDER]}),
+    _creating_pod("H2CContainerProbe", "HTTP2", _with_container(lifecycle={"preStop": {"httpGet": _H2C}})),
+    _creating_pod("GRPCContainerProbeTLS", '"TLS"', _with_container(startupProbe={"grpc": _GRPC_TLS})),
+    _creating_pod(
+        "VolumeBindMountOptions",
+        "noexec",
+        {"volumes": [{"name": "v"}], **_with_container(volumeMounts=[_NO_EXEC_MOUNT])},
+    ),
+    _creating("WorkloadWithJob", '"minCount"', JOBS, **_JOB, scheduling=_GANG),
     Probe(
         "NodeDeclaredFeatures",
         True,

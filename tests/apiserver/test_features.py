@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import itertools
+from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
@@ -9,20 +11,21 @@ import pytest
 import apimachinery.kinds
 import apiserver
 import componentbase
+import controllers
 import kubelet
+import kubeproxy
 import scheduler
-from componentbase import features, gates
+from apimachinery.schema import table
+from apiserver.kinds import SCHEME
+from apiserver.registry import gated
+from componentbase import features, gates, version
 from pki.selfsigned import serving_pair
 from tests.apiserver.gatedsteps import COMPARISON, CORE, STOP_SIGNAL, observe_gates
 from tests.apiserver.harness import PODS, Harness, run
 
 pytestmark = pytest.mark.medium
 
-SINCE_1_36 = {
-    *("ComponentFlagz", "ComponentStatusz", "MutatingAdmissionPolicy", "RelaxedServiceNameValidation"),
-    *("MutablePodResourcesForSuspendedJobs", "MutableSchedulingDirectivesForSuspendedJobs"),
-    *("StrictIPCIDRValidation", "NodeDeclaredFeatures", "RestartAllContainersOnContainerExits"),
-}
+NEWEST = str(version.MINORS[-1])
 ALL_OFF = "--feature-gates=" + ",".join(f"{name}=false" for name in gates.SWITCHABLE)
 ALL_ON = [f"{name}=true" for name in gates.OPTIONAL]
 
@@ -30,12 +33,12 @@ ALL_ON = [f"{name}=true" for name in gates.OPTIONAL]
 @pytest.mark.parametrize(
     ("flags", "switched", "minor"),
     [
-        ("", set(), "36"),
-        (f"--feature-gates={','.join(ALL_ON)}", set(gates.OPTIONAL), "36"),
-        (ALL_OFF, set(gates.SWITCHABLE), "36"),
+        ("", set(), NEWEST),
+        (f"--feature-gates={','.join(ALL_ON)}", set(gates.OPTIONAL), NEWEST),
+        (ALL_OFF, set(gates.SWITCHABLE), NEWEST),
         (
             "--emulated-version=kube=1.35 --feature-gates=ComponentFlagz=true",
-            SINCE_1_36 - {"ComponentFlagz"},
+            set(gates.turned_on_after(35)) - {"ComponentFlagz"},
             "35",
         ),
     ],
@@ -132,7 +135,9 @@ def test_each_gate_that_users_can_switch_is_read() -> None:
         *apiserver.__path__,
         *apimachinery.kinds.__path__,
         *scheduler.__path__,
+        *controllers.__path__,
         *kubelet.__path__,
+        *kubeproxy.__path__,
         *componentbase.__path__,
     )
     files = (path for folder in folders for path in Path(folder).rglob("*.py") if path.name != "gates.py")
@@ -148,9 +153,9 @@ def test_each_gate_that_users_can_switch_is_read() -> None:
         ("ContainerCheckpoint=false", True, False),
         ("KubeletCgroupDriverFromCRI=true", True, False),
         ("KubeletCgroupDriverFromCRI=false", False, False),
-        ("kube:GangScheduling=0", True, False),
-        ("GangScheduling=true", False, False),
-        ("MaxUnavailableStatefulSet=true", True, False),
+        ("kube:GenericWorkload=0", True, False),
+        ("GenericWorkload=true", False, False),
+        ("MutablePVNodeAffinity=true", True, False),
         ("ContainerStopSignals=true", False, True),
         ("ContainerStopSignals=false", True, False),
         ("WatchList=false", True, False),
@@ -163,6 +168,39 @@ def test_what_the_other_daemons_accept(flag: str, accepted: bool, noted: bool) -
     given = gates.parse([flag])
     ((name, value),) = given.items()
     assert (gates.accepts(name, value), bool(gates.notes(given))) == (accepted, noted)
+
+
+@pytest.mark.parametrize(("name", "value"), [("SidecarContainers", True), ("GangScheduling", False)])
+def test_only_an_older_version_accepts_a_removed_gate(name: str, value: bool) -> None:
+    assert [minor for minor in version.MINORS if gates.accepts(name, value, minor=minor)] == [34, 35, 36]
+    assert gates.refusal(name, value) == f"unrecognized feature gate: {name}, which 1.37 has removed"
+
+
+def test_the_table_of_gates_has_nothing_that_no_emulated_version_needs() -> None:
+    for name, gate in gates.GATES.items():
+        assert gate.state in ("switch", "optional", "on", "inner", "absent", "off"), name
+        assert gate.since in (0, *version.MINORS[1:]) and gate.removed in (None, *version.MINORS[1:]), name
+        assert gate.text or gate.state != "absent", name
+
+
+def test_every_gated_path_is_in_the_schema() -> None:
+    definitions = table.load()
+    for (group, resource, _), fields in gated.FIELDS.items():
+        versions = [kind for kind in SCHEME if (kind.group, kind.resource) == (group, resource)]
+        newest = max(versions, key=lambda kind: kind.version)
+        root = ["ref", definitions.by_kind[group, newest.version, newest.kind]]
+        for path in " ".join(fields.values()).split():
+            for steps in itertools.product(*(step.split("|") for step in path.split("."))):
+                assert _has_path(root, steps), f"{resource} has no {'.'.join(steps)}"
+
+
+def _has_path(kind: table.Type, steps: Sequence[str]) -> bool:
+    if not steps:
+        return True
+    if kind[0] != "ref":
+        return steps[0] == "*" and _has_path(kind[1], steps[1:])
+    fields = table.load()[kind[1]].fields
+    return any(_has_path(fields[name].type, steps[1:]) for name in fields if steps[0] in ("*", name))
 
 
 @pytest.mark.parametrize(
