@@ -5,10 +5,11 @@ from __future__ import annotations
 import contextlib
 import errno
 import hashlib
+import re
 import shlex
 import stat
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import Any
@@ -23,36 +24,72 @@ from ociimage.reference import full_name
 from ociimage.substitutes import FIELD, LABEL
 
 EXAMPLE = "--as site:1 --base nginx --to /usr/share/nginx/html"
+OPTIONS = ("base", "to", "command", "entrypoint", "user", "workdir", "env")  # the arguments of `planned`
+USER = re.compile(r"[\w.][\w.$-]*(:[\w.][\w.$-]*)?", re.ASCII)
 MAX_NAMED = 5  # private files in one message
 DOCKER_LAYER = "application/vnd.docker.image.rootfs.diff.tar"
 
 
 @dataclass(frozen=True)
 class Plan:
-    """Describes an image to build from a folder: its base, destination path and optional command."""
+    """Describes an image to build from a folder: its base, its destination path and how it runs."""
 
     base: str
     to: PurePosixPath
     command: tuple[str, ...] = ()
+    entrypoint: tuple[str, ...] = ()
+    user: str | None = None
+    workdir: PurePosixPath | None = None
+    env: tuple[str, ...] = ()  # NAME=VALUE
     any_tag: bool = False  # the topology's `substituteAnyTag`
 
 
-def planned(base: str | None, to: str | None, command: str | None) -> Plan | None:
+def planned(
+    base: str | None,
+    to: str | None,
+    command: str | None,
+    *,
+    entrypoint: str | None = None,
+    user: str | None = None,
+    workdir: str | None = None,
+    env: Sequence[str] = (),
+) -> Plan | None:
     """Validate the folder flags of `hardway load` into a Plan, or None if none is set. Raises LoadError."""
-    if base is None and to is None and command is None:
+    if {base, to, command, entrypoint, user, workdir} == {None} and not env:
         return None
     if not base or not to:
         raise LoadError(f"a folder needs --base and --to, for example: {EXAMPLE}")
-    place = PurePosixPath(to)
-    if not place.is_absolute() or ".." in place.parts:
-        raise LoadError(f"--to: {to!r} must begin with / and must not contain ..")
+    if user is not None and not USER.fullmatch(user):
+        raise LoadError(f"--user: {user!r} must be USER or USER:GROUP, each a name or a number")
+    for variable in env:
+        if variable.find("=") < 1:
+            raise LoadError(f"--env: {variable!r} must be NAME=VALUE")
+    return Plan(
+        base,
+        _absolute("--to", to),
+        command=_words("--command", command),
+        entrypoint=_words("--entrypoint", entrypoint),
+        user=user,
+        workdir=None if workdir is None else _absolute("--workdir", workdir),
+        env=tuple(env),
+    )
+
+
+def _absolute(option: str, text: str) -> PurePosixPath:
+    path = PurePosixPath(text)
+    if not path.is_absolute() or ".." in path.parts:
+        raise LoadError(f"{option}: {text!r} must begin with / and must not contain ..")
+    return path
+
+
+def _words(option: str, text: str | None) -> tuple[str, ...]:
     try:
-        words = tuple(shlex.split(command or ""))
+        words = tuple(shlex.split(text or ""))
     except ValueError as error:
-        raise LoadError(f"--command: {error}") from error
-    if command is not None and not words:
-        raise LoadError("--command must not be empty")
-    return Plan(base, place, words)
+        raise LoadError(f"{option}: {error}") from error
+    if text is not None and not words:
+        raise LoadError(f"{option} must not be empty")
+    return words
 
 
 def private_paths(folder: Path) -> Iterator[Path]:
@@ -97,21 +134,34 @@ def entries(folder: Path, place: PurePosixPath) -> Iterator[Entry]:
             raise LoadError(f"{path} is not a regular file, a folder or a symbolic link")
 
 
+def _settings(of_base: Mapping[str, Any], plan: Plan) -> dict[str, Any]:
+    """Return the part of an image's configuration that says how its containers run."""
+    settings = dict(of_base)
+    if LABEL in (labels := settings.get("Labels") or {}):  # the result is the user's image
+        settings["Labels"] = {name: value for name, value in labels.items() if name != LABEL}
+    if plan.command or plan.entrypoint:
+        for name in ("Entrypoint", "Cmd", "StopSignal"):  # they applied to the base image's program
+            settings.pop(name, None)
+        settings["WorkingDir"] = str(plan.to)
+    variables = {each.partition("=")[0]: each for each in (*(settings.get("Env") or ()), *plan.env)}
+    given = {
+        "Cmd": list(plan.command),
+        "Entrypoint": list(plan.entrypoint),
+        "User": plan.user,
+        "WorkingDir": plan.workdir and str(plan.workdir),
+        "Env": list(variables.values()),
+    }
+    return settings | {name: value for name, value in given.items() if value}
+
+
 def with_layer(base: Image, layer: Blob, plan: Plan) -> Image:
-    """Return an unnamed image that consists of the base image plus one layer and the plan's command."""
+    """Return an unnamed image that consists of the base image plus one layer and the plan's settings."""
     config: dict[str, Any] = dict(base.config)
     below = config.get("rootfs", {}).get("diff_ids") or []
     config["rootfs"] = {"type": "layers", "diff_ids": [*below, layer.descriptor["digest"]]}
-    if LABEL in (
-        labels := (config.get("config") or {}).get("Labels") or {}
-    ):  # the result is the user's image
-        config["config"] = {**config["config"], "Labels": {k: v for k, v in labels.items() if k != LABEL}}
+    config["config"] = _settings(config.get("config") or {}, plan)
     if config.get("history"):
         config["history"] = [*config["history"], {"created": oci.EPOCH, "created_by": "hardway load"}]
-    if plan.command:
-        settings = {key: value for key, value in (config.get("config") or {}).items() if key != "Entrypoint"}
-        settings.pop("StopSignal", None)  # it applied to the base image's program
-        config["config"] = {**settings, "Cmd": list(plan.command), "WorkingDir": str(plan.to)}
     blobs = (Blob.of(base.blobs[0].descriptor["mediaType"], encoded(config)), *base.layers, layer)
     first, *layers = (dict(blob.descriptor) for blob in blobs)
     manifest = {"schemaVersion": 2, "mediaType": base.media_type, "config": first, "layers": layers}

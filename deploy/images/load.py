@@ -21,7 +21,7 @@ from ociimage.errors import BadImage
 from ociimage.layout import Image, read_images, standalone
 from ociimage.reference import full_name, parse
 
-LATEST = "nodes pull this tag from a registry first, unless the pod sets imagePullPolicy: IfNotPresent"
+LATEST = "if they are online, nodes pull this tag from a registry, unless the pod sets imagePullPolicy"
 
 
 def named(images: Sequence[Image], name: str | None) -> list[Image]:
@@ -81,7 +81,7 @@ class Loader:
         """Run `hardway load` with the parsed arguments, and return its exit code. Raises LoadError."""
         if arguments.action == "remove":
             return self.remove(arguments.images)
-        plan = folder.planned(arguments.base, arguments.to, arguments.command)
+        plan = folder.planned(**{name: getattr(arguments, name) for name in folder.OPTIONS})
         return self.run(arguments.images, arguments.name_as, plan and replace(plan, any_tag=any_tag))
 
     @contextlib.contextmanager

@@ -71,6 +71,14 @@ def load_options(parser: argparse.ArgumentParser) -> None:
         "--to", metavar="PATH", help="the directory in the image to copy the folder's files to"
     )
     plain.add_argument("--command", help="the command to run in that directory, instead of the base image's")
+    plain.add_argument(
+        "--entrypoint", help="the program that gets --command, or a pod's args, as its arguments"
+    )
+    plain.add_argument("--user", metavar="USER[:GROUP]", help="the user that containers run as")
+    plain.add_argument("--workdir", metavar="PATH", help="the working directory of containers")
+    plain.add_argument(
+        "--env", action="append", default=[], metavar="NAME=VALUE", help="set a variable; can be repeated"
+    )
 
 
 def load(context: Context) -> int:
@@ -161,9 +169,9 @@ def _check(arguments: argparse.Namespace) -> None:
         arguments.refuse("--all and --yes are only for --prune")
     if not is_list and arguments.output != "text":
         arguments.refuse("--output is only for --list")
-    for_loading = (arguments.name_as, arguments.nodes, arguments.base, arguments.to, arguments.command)
-    if arguments.action and any(for_loading):
-        arguments.refuse(f"--{arguments.action} does not take --as, --nodes, --base, --to or --command")
+    for name in ("name_as", "nodes", *folder.OPTIONS):
+        if arguments.action and getattr(arguments, name):
+            arguments.refuse(f"--{arguments.action} does not take --{name.removeprefix('name_')}")
 
 
 def _prune(context: Context, turn: Callable[[], contextlib.AbstractContextManager[cleanup.Workers]]) -> int:

@@ -88,6 +88,28 @@ def test_a_loaded_base_and_a_command(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
+    ("options", "wanted"),
+    [
+        (
+            ("--entrypoint", "/www/run -v"),
+            {"Entrypoint": ["/www/run", "-v"], "Cmd": None, "WorkingDir": "/www"},
+        ),
+        (("--entrypoint", "run", "--command", "a b"), {"Entrypoint": ["run"], "Cmd": ["a", "b"]}),
+        (("--command", "run", "--workdir", "/tmp"), {"Cmd": ["run"], "WorkingDir": "/tmp"}),
+        (("--user", "999:0", "--workdir", "/"), {"User": "999:0", "Cmd": ["sh"], "WorkingDir": "/"}),
+        (
+            ("--env", "A=1", "--env", "PATH=/www", "--env", "A=b=$c d", "--env", "B="),
+            {"Env": ["PATH=/www", "A=b=$c d", "B="], "Cmd": ["sh"]},
+        ),
+    ],
+)
+def test_how_the_image_runs(tmp_path: Path, options: tuple[str, ...], wanted: dict[str, object]) -> None:
+    assert load(*PLAIN, *options) == 0
+    settings = newest(tmp_path / "root")
+    assert {name: settings.get(name) for name in wanted} == wanted
+
+
+@pytest.mark.parametrize(
     ("words", "pipe", "said"),
     [
         (("site",), "", "not an OCI layout. To put its files on a base image, add: --as site:1 --base nginx"),
@@ -96,6 +118,11 @@ def test_a_loaded_base_and_a_command(tmp_path: Path) -> None:
         ((*PLAIN, "--base", "python:3"), "", "python:3 is not loaded"),
         ((*PLAIN, "--to", "www"), "", "must begin with /"),
         ((*PLAIN, "--command", "echo 'a"), "", "--command: No closing quotation"),
+        ((*PLAIN, "--entrypoint", " "), "", "--entrypoint must not be empty"),
+        ((*PLAIN, "--workdir", "www"), "", "--workdir: 'www' must begin with /"),
+        ((*PLAIN, "--user", "1:2:3"), "", "must be USER or USER:GROUP"),
+        ((*PLAIN, "--env", "HOME"), "", "--env: 'HOME' must be NAME=VALUE"),
+        ((*SITE, "--user", "1"), "", "a folder needs --base and --to"),
         (("absent", *PLAIN[1:]), "", "--base requires a folder"),
         ((".", *PLAIN[1:]), "", "contains the cluster's state"),
         (PLAIN, "pipe", "site/pipe is not a regular file"),
