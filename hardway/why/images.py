@@ -93,10 +93,13 @@ def _advice(
     if DENIED.search(words):
         return _denied(cluster, container.pod, wanted)
     if str(wanted) in present and container.spec.get("imagePullPolicy") == "Always":
+        offline = (
+            f" Or load it: Hardway's kubelet runs a loaded image if its registry is unreachable. {_load()}"
+        )
         return (
             "The node has this image, but `imagePullPolicy: Always` makes it contact the registry. That is "
             "the default for the tag `latest`. Set `imagePullPolicy: IfNotPresent`."
-        )
+        ) + (offline if UNREACHABLE.search(words) else "")
     if UNREACHABLE.search(words):
         return _unreachable(cluster, wanted, present, words)
     advice = messages.advice_for(ADVICE, words)

@@ -1,4 +1,4 @@
-"""Finds a substitute image when the registry of a public image cannot be reached.
+"""Finds an image to run when its registry cannot be reached: a loaded one, or a substitute for a public one.
 
 The kubelet asks for the real image at each container start, so a substitute is used only while the failure
 lasts. The cluster's gateway decides which tags have a substitute, and serves none while the registry is up.
@@ -44,27 +44,43 @@ class Substitutes:
         """Return the image that `instead` has just chosen, if there is one. Raises `RuntimeFailure`."""
         if self._paused.get(reference, 0.0) <= self._clock.monotonic():
             return None
-        return present or await self._runtime.image_status(substitutes.own_name(reference))
+        name = substitutes.own_name(reference)
+        return await self._runtime.image_status(name) if name and present is None else present
 
     async def instead(
         self, reference: str, present: pb.Image | None, error: str, took: float, sandbox: pb.PodSandboxConfig
     ) -> pb.Image | None:
         """Return the image to run after a pull has failed with `error`, or None if the pod must wait.
 
-        `present` is the image that the node has under the public name. If it is the real one, it is used
-        wherever a substitute would be, and a tag with a version fails as in Kubernetes.
+        `present` is the image that the node has under that name.
         """
-        if not (name := substitutes.own_name(reference)) or RESPONSE.search(error):
+        if RESPONSE.search(error):
             return None
-        is_real = present is not None and not await self.identity(reference, present)
-        if is_real and substitutes.VERSION.search(name.rpartition(":")[2]):
-            return None
-        image = present or await self._pull(name, sandbox)
+        if present is not None and await self._is_loaded(present):
+            log.info("The pull failed, so the loaded image is used", extra={"image": reference, "err": error})
+            image: pb.Image | None = present
+        else:
+            image = await self._substitute(reference, present, sandbox)
         if image is not None:
             now = self._clock.monotonic()
             self._paused = {other: until for other, until in self._paused.items() if until > now}
             self._paused[reference] = now + (PAUSE if took < SLOW else min(10 * took, MAX_PAUSE))
         return image
+
+    async def _is_loaded(self, image: pb.Image) -> bool:
+        """A loaded image is pinned. Some runtimes say so only in their list."""
+        return any(each.pinned and each.id == image.id for each in await self._runtime.list_images())
+
+    async def _substitute(
+        self, reference: str, present: pb.Image | None, sandbox: pb.PodSandboxConfig
+    ) -> pb.Image | None:
+        """A real image on the node is used wherever a substitute would be, unless its tag has a version."""
+        if not (name := substitutes.own_name(reference)):
+            return None
+        is_real = present is not None and not await self.identity(reference, present)
+        if is_real and substitutes.VERSION.search(name.rpartition(":")[2]):
+            return None
+        return present or await self._pull(name, sandbox)
 
     async def _pull(self, name: str, sandbox: pb.PodSandboxConfig) -> pb.Image | None:
         """Pull a substitute from the gateway. If the gateway is down, the node's copy is used."""

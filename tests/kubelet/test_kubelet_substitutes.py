@@ -79,6 +79,26 @@ def test_what_a_pod_runs(hub: str, has: str, tag: str, policy: str, runs: str) -
     assert virtualtime.run(Node(hub, has, tag).start(tag, policy)) == runs
 
 
+@pytest.mark.parametrize("name", ["nginx:1.22", "registry.example/team/app:1"])
+@pytest.mark.parametrize(
+    ("hub", "is_loaded", "runs"),
+    [(OFFLINE, True, "own"), (OFFLINE, False, FAILS), (LIMITED, True, FAILS), ("", True, REAL)],
+)
+def test_a_loaded_image_satisfies_always_while_its_registry_is_unreachable(
+    name: str, hub: str, is_loaded: bool, runs: str
+) -> None:
+    async def scenario() -> str:
+        node = Node(hub)
+        node.images[full_name(name)] = pb.Image(id="own", pinned=is_loaded)
+        container = {"image": name, "imagePullPolicy": "Always"}
+        try:
+            return (await node.puller.ensure("pod", container, [], pb.PodSandboxConfig())).image.id
+        except ImageError as error:
+            return error.waiting.reason
+
+    assert virtualtime.run(scenario()) == runs
+
+
 @pytest.mark.parametrize(
     ("error", "runs"), [(NotFound("refused"), FAILS), (RuntimeFailure("down"), SUBSTITUTE)]
 )
