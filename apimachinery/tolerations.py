@@ -16,7 +16,7 @@ def tolerates(toleration: AnyObject, taint: AnyObject) -> bool:
     operator = toleration.get("operator") or "Equal"
     if operator == "Equal":
         return (toleration.get("value") or "") == (taint.get("value") or "")
-    # `Gt` and `Lt` tolerate nothing, because their feature gate is off in 1.36.
+    # `Gt` and `Lt` tolerate nothing, because their feature gate is off by default.
     return operator == "Exists"
 
 

@@ -23,7 +23,7 @@ PATH = Path(__file__).resolve().parents[1] / "docs" / "api.md"
 
 # Admission plugins that take a configuration in Kubernetes, but not here. A test tries each entry.
 UNCONFIGURABLE_PLUGINS = ("ResourceQuota",)
-# Requests that Kubernetes 1.36 handles differently.
+# Requests that Kubernetes handles differently.
 DIFFERENT = (
     (
         "the 400 for an object with an old apiVersion has no warnings about its fields",

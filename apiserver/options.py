@@ -14,7 +14,7 @@ from apimachinery.userfiles.urls import is_url
 from apiserver import addresses
 from componentbase import ciphers, commonflags, dualstack, features, gates, tracingflags, wellknown
 from componentbase.flags import Flags, Values
-from componentbase.version import VERSION_LINE
+from componentbase.version import RANGE, VERSION_LINE
 
 AUTHORIZATION_MODES = ("Node", "RBAC", "Webhook", "AlwaysAllow", "AlwaysDeny")
 # Of tokens from other issuers.
@@ -200,7 +200,7 @@ def _value(values: Values, flag: str) -> Any:
 def _apis(out: Flags) -> None:
     out.strings("runtime-config", [], "APIs to turn on or off, as group/version=true or api/all=true.")
     out.strings("feature-gates", [], "Features to turn on or off, as Name=true.")
-    out.strings("emulated-version", [], "The version whose APIs and default gates are served: 1.34 to 1.36.")
+    out.strings("emulated-version", [], f"The version whose APIs and default gates are served: {RANGE}.")
     out.duration(
         "request-timeout", REQUEST_SECONDS, "Time limit for requests, except watches and other streams."
     )

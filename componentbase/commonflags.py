@@ -7,6 +7,7 @@ import sys
 from apimachinery.userfiles.urls import is_url
 from componentbase import features, gates, log
 from componentbase.flags import Flags
+from componentbase.version import RANGE
 
 GO_TUNING = "it tunes the Go program"
 NO_PROFILER = "this program has no Go profiler"
@@ -42,7 +43,7 @@ def add_delegating(flags: Flags, *, tolerates_lookup_failure: bool) -> None:
     flags.strings(
         "emulated-version",
         [],
-        "The version whose default gates hold: 1.34 to 1.36.",
+        f"The version whose default gates hold: {RANGE}.",
         check=features.parse_emulated_version,
     )
     flags.ignore(SENDS_JSON, "kube-api-content-type=application/vnd.kubernetes.protobuf|application/json")

@@ -13,6 +13,7 @@ import re
 VERSION = "0.10.0"  # the build reads it here
 SOURCE_VERSION = "v1.37.0+hardway"  # what the sources implement, whichever release they emulate
 MINORS = (34, 35, 36, 37)  # those that can be emulated
+RANGE = f"1.{MINORS[0]} to 1.{MINORS[-1]}"
 VARIABLE = "HARDWAY_KUBERNETES_VERSION"
 _RELEASE = re.compile(r"v?1\.(?P<minor>\d\d)(?P<patch>\.[1-9]?\d(-(alpha|beta|rc)\.\d)?)?", re.ASCII)
 

@@ -115,6 +115,7 @@ FIELDS: Mapping[tuple[str, str, str], Mapping[str, str]] = {
     },
     ("storage.k8s.io", "csinodes", "status"): {"CSIVolumeHealth": "status.storageHealth"},
 }
+_END = ""
 
 
 def drop_disabled_fields(kind: Kind, new: Object, old: Object | None = None, subresource: str = "") -> None:
@@ -149,12 +150,14 @@ def drop_disabled_fields(kind: Kind, new: Object, old: Object | None = None, sub
 
 @functools.lru_cache(maxsize=256)
 def _tree_of(key: tuple[str, str, str], gates: Sequence[str]) -> Object:
-    """The paths of these gates as nested dicts, in which a field is an empty one."""
+    """The paths of these gates as nested dicts, in which a field has the key `_END`."""
     tree: Object = {}
     for path in (path for gate in gates for path in FIELDS[key][gate].split()):
         branches = [tree]
         for step in path.split("."):
             branches = [branch.setdefault(name, {}) for branch in branches for name in step.split("|")]
+        for branch in branches:
+            branch[_END] = {}
     return tree
 
 
@@ -162,7 +165,7 @@ def _has_any(value: Any, tree: Object) -> bool:
     if "*" in tree:
         return any(child and _has_any(child, tree["*"]) for child in _children(value, "*"))
     for name, branch in tree.items():
-        if (child := value.get(name)) is not None and (not branch or _has_any(child, branch)):
+        if (child := value.get(name)) is not None and (_END in branch or _has_any(child, branch)):
             return True
     return False
 

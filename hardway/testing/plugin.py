@@ -30,7 +30,7 @@ LEVEL_HELP = (
     "which components run for the tests: api (the default), controllers (Deployments create pods, garbage is "
     "collected), or nodes (pods are scheduled and run on simulated nodes)"
 )
-VERSION_HELP = "the Kubernetes version to emulate: 1.34, 1.35 or 1.36 (the default)"
+VERSION_HELP = "an older Kubernetes version to emulate, such as 1.35"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -254,12 +254,12 @@ NEWER_FIELDS = [
         "EmptyDirVolumeMode", '"mode":448', {"volumes": [{"name": "v", "emptyDir": {"mode": 448}}]}
     ),
     _creating_pod("AtomicWriteVolumeUserFields", ":7654321", _projecting(serviceAccountToken=_OWNED_TOKEN)),
-    _creating_pod("EvictionRequestAPI", "example.com/r", {"evictionResponders": [_RESPONDER]}),
+    _creating_pod("EvictionRequestAPI", '"evictionResponders"', {"evictionResponders": [_RESPONDER]}),
     _creating_pod("H2CContainerProbe", "HTTP2", _with_container(lifecycle={"preStop": {"httpGet": _H2C}})),
     _creating_pod("GRPCContainerProbeTLS", '"TLS"', _with_container(startupProbe={"grpc": _GRPC_TLS})),
     _creating_pod(
         "VolumeBindMountOptions",
-        "noexec",
+        '"bindMountOptions"',
         {"volumes": [{"name": "v"}], **_with_container(volumeMounts=[_NO_EXEC_MOUNT])},
     ),
     _creating("WorkloadWithJob", '"minCount"', JOBS, **_JOB, scheduling=_GANG),

@@ -43,7 +43,7 @@ def test_flags_of_kubeadm_and_the_hard_way() -> None:
         ("--feature-gates=NoSuch=true", "unrecognized feature gate: NoSuch"),
         ("--feature-gates=SidecarContainers=false", "cannot be set to false"),
         ("--feature-gates=GangScheduling=true", "Hardway does not implement it"),
-        ("--emulated-version=1.33", "1.33 is not between [1.34, 1.36]"),
+        ("--emulated-version=1.33", "1.33 is not between [1.34, 1.37]"),
         ("--kubernetes-service-node-port=443", "30000-32767 doesn't contain 443"),
         ("--encryption-provider-config-automatic-reload", "must be set with --encryption-provider-config"),
         ("--runtime-config=v1=false", "v1 cannot be turned off"),

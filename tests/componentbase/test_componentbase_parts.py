@@ -224,7 +224,7 @@ def test_version_and_metrics_pages() -> None:
     metrics.counter("componentbase_test_total", "A test.", ["kind"]).labels("x").inc(3)
     assert metrics.counter("componentbase_test_total", "A test.", ["kind"]) is not None
     assert 'componentbase_test_total{kind="x"} 3.0' in healthy("/metrics")[1]
-    assert '"gitVersion": "v1.36.0+hardway"' in healthy("/version")[1]
+    assert '"gitVersion": "v1.37.0+hardway"' in healthy("/version")[1]
 
 
 def test_identity_of_a_certificate(certificates: Certificates) -> None:

@@ -57,7 +57,7 @@ def test_programs_get_objects(version: str) -> None:
     found = json.loads(status.body)
     assert found["apiVersion"] == f"config.k8s.io/{version}" and found["metadata"] == {"name": "kube-test"}
     assert (found["startTime"], found["uptimeSeconds"]) == ("1970-01-01T00:00:00Z", 3725)
-    assert (found["emulationVersion"], found["paths"]) == ("1.36", ["/a", "/b"])
+    assert (found["emulationVersion"], found["paths"]) == ("1.37", ["/a", "/b"])
     assert json.loads(listed.body)["flags"] == flags()
     assert ("deprecated" in status.headers.get("warning", "")) is (version == "v1alpha1")
 

@@ -206,7 +206,7 @@ def test_no_certificate_and_a_foreign_one_are_turned_away(server: Running) -> No
         assert (
             client.get(f"{url}/api/v1/pods", headers={"authorization": "Bearer nonsense"}).status_code == 401
         )
-        assert client.get(f"{url}/version").json()["gitVersion"].startswith("v1.36")
+        assert client.get(f"{url}/version").json()["gitVersion"].startswith("v1.37")
         assert client.get(f"{url}/metrics").status_code == 403
     context = tlsutil.client_context(pki / "ca.pem", pki / "etcd-client.pem", pki / "etcd-client-key.pem")
     with httpx.Client(verify=context, trust_env=False) as client:

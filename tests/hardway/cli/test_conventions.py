@@ -55,7 +55,7 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureF
 def test_the_version(run: Run) -> None:
     assert run("--version") == run("version")
     assert run("--version")[1].startswith("hardway 0.")
-    assert json.loads(run("version -o json")[1])["kubernetes"].startswith("v1.36")
+    assert json.loads(run("version -o json")[1])["kubernetes"].startswith("v1.37")
 
 
 def test_help_has_groups(run: Run) -> None:
