@@ -497,6 +497,7 @@ class Parts(ABC):
             user_ranges=UserRanges(self.volumes.root, self.spec.max_pods, self.settings.config.users_per_pod),
             pod_dir=self.volumes.pod_dir,
             volume_groups=self.volumes.groups,
+            volumes_keeping_labels=self.volumes.keeps_labels,
             downward_sources=self.downward_sources,
             handler_features=self._handler_features,
         )

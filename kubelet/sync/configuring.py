@@ -87,6 +87,7 @@ class ConfigBuilder:
     user_ranges: UserRanges
     pod_dir: Callable[[str], Path]
     volume_groups: Callable[[str], list[int]]
+    volumes_keeping_labels: Callable[[str], set[str]]
     downward_sources: Callable[[Pod], Sources]
     handler_features: Callable[[str], Handler]
     _volume_calls: BlockingCalls = field(default_factory=lambda: BlockingCalls(VOLUME_TIMEOUT))
@@ -175,15 +176,17 @@ class ConfigBuilder:
         self, start: ContainerStart, images: Mapping[str, pb.ImageSpec], handler: str
     ) -> PodVolumes:
         pod_dir = self.pod_dir(start.uid)
-        paths = start.volume_paths
+        paths, kept = start.volume_paths, self.volumes_keeping_labels(start.uid)
         return PodVolumes(
             paths=paths,
             images=images,
             read_only=read_only(start.pod["spec"]),
             recursive_read_only=self.handler_features(handler).recursive_read_only,
             # A new SELinux label on a hostPath could lock the node out of its own files.
-            relabel=[name for name, path in paths.items() if path.is_relative_to(pod_dir)],
-            block=[name for name, path in paths.items() if path.parent == pod_dir / DEVICES],
+            relabel=[
+                name for name, path in paths.items() if path.is_relative_to(pod_dir) and name not in kept
+            ],
+            block=[name for name, path in paths.items() if path.is_relative_to(pod_dir / DEVICES)],
         )
 
     async def _make_volume_mounts(

@@ -25,11 +25,11 @@ DEVICES = "volumeDevices"
 """The directory of a pod with a link to each of its raw block volumes."""
 UNFINISHED = 0o1700  # the mode of a tmpfs between its mount and its set-up
 _KINDS = {
-    "Directory": (stat.S_ISDIR, "is not a directory"),
-    "File": (stat.S_ISREG, "is not a file"),
-    "Socket": (stat.S_ISSOCK, "is not a socket"),
-    "CharDevice": (stat.S_ISCHR, "is not a character device"),
-    "BlockDevice": (stat.S_ISBLK, "is not a block device"),
+    "Directory": (stat.S_ISDIR, "directory"),
+    "File": (stat.S_ISREG, "file"),
+    "Socket": (stat.S_ISSOCK, "socket file"),
+    "CharDevice": (stat.S_ISCHR, "character device"),
+    "BlockDevice": (stat.S_ISBLK, "block device"),
 }
 
 
@@ -47,22 +47,28 @@ def check_host_path(source: Mapping[str, Any]) -> Path:
         kind = "File"
     if kind not in _KINDS:
         raise VolumeError(f"hostPath type {kind!r} is not supported")
-    test, message = _KINDS[kind]
+    test, expected = _KINDS[kind]
     try:
         mode = path.stat().st_mode
     except OSError as error:
-        raise VolumeError(f"hostPath type check failed: {path} {message}") from error
+        cause = f'path "{path}" does not exist' if isinstance(error, FileNotFoundError) else error.strerror
+        raise VolumeError(
+            f"hostPath type check failed, {path} is not a {expected}, unable to determine its type: {cause}"
+        ) from error
     if not test(mode):
-        raise VolumeError(f"hostPath type check failed: {path} {message}")
+        found = next((name for name, (has_type, _) in _KINDS.items() if has_type(mode)), "named pipe")
+        raise VolumeError(f"hostPath type check failed: {path} is not a {expected}, it's a {found}")
     return path
 
 
-def link_device(device: Path, link: Path) -> Path:
-    """Let `link` lead to the device of a raw block volume, and return `link`."""
+def link_device(device: Path, link: Path, pod_dir: Path) -> None:
+    """Let `link` lead to the device of a raw block volume.
+
+    Within the pod's directory the link is relative, because agents mount that directory at another path.
+    """
     link.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
     link.unlink(missing_ok=True)
-    link.symlink_to(device)
-    return link
+    link.symlink_to(device.relative_to(link.parent, walk_up=True) if pod_dir in device.parents else device)
 
 
 def make_directory(path: Path, group: int | None) -> None:

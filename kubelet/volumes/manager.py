@@ -18,6 +18,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from apimachinery import objects as o
 from apimachinery import strictpath
 from apimachinery.api import Pod
 from apimachinery.persistentvolumes import claim_name
@@ -82,6 +83,8 @@ class _Held:
     devices: dict[str, Path] = field(default_factory=dict)
     """The raw block volumes. Their `paths` are links to these paths."""
     groups: set[int] = field(default_factory=set)
+    keep_labels: set[str] = field(default_factory=set)
+    """The volumes on a file server, and those that are mounted with an SELinux label."""
     lock: threading.Lock = field(default_factory=threading.Lock)
     removed: bool = False
 
@@ -178,7 +181,7 @@ class VolumeManager:
         if kind in ("persistentVolumeClaim", "ephemeral"):
             return await self._claimed(pod, volume, held, in_use)
         if kind in (*IN_TREE, "csi"):
-            return await self._persistent(pod, volume, claims.Backing(kind, volume[kind]), in_use)
+            return await self._persistent(pod, volume, claims.Backing(kind, volume[kind]), held, in_use)
         path = self._directory(pod, volume)
         if not (in_use and await asyncio.to_thread(atomicwriter.is_written, path)):
             await held.change(self._maker(pod, volume, path))
@@ -224,30 +227,42 @@ class VolumeManager:
         persistent = await self._objects.volume(name)
         found = claims.backing(claim, persistent, name, self._labels())
         claims.check_volume_mode(pod["spec"], volume["name"], block=found.block)
-        path, plugin = await self._persistent(pod, volume, found, in_use)
+        path, plugin = await self._persistent(pod, volume, found, held, in_use)
         if found.group is not None:
             held.groups.add(found.group)
         if found.block:
-            device, path = path, self.pod_dir(pod["metadata"]["uid"]) / host.DEVICES / volume["name"]
-            await held.change(partial(host.link_device, device, path))
+            pod_dir, device = self.pod_dir(pod["metadata"]["uid"]), path
+            path = pod_dir / host.DEVICES / plugin.replace("/", "~") / name
+            await held.change(partial(host.link_device, device, path, pod_dir))
             held.devices[volume["name"]] = device
         return path, plugin
 
     async def _persistent(
-        self, pod: Pod, volume: Mapping[str, Any], backing: claims.Backing, in_use: bool
+        self, pod: Pod, volume: Mapping[str, Any], backing: claims.Backing, held: _Held, in_use: bool
     ) -> tuple[Path, str]:
         """The path and the plugin of a volume whose storage is not in the pod's directory."""
         if backing.kind == "hostPath":
             return await asyncio.to_thread(host.check_host_path, backing.source), HOST_PATH
         if self._reconciler is None:
             raise VolumeError(f"{backing.kind} volumes are not supported on this node")
-        name, label = volume["name"], ""
-        if backing.kind == "csi":
-            label = selinux.mount_label(pod["spec"], name, backing.access_modes, self._file_context)
+        name = volume["name"]
+        label = await self._mount_label(pod, name, backing)
+        if label or backing.kind == "nfs":
+            held.keep_labels.add(name)
         # A volume for an ephemeral container can be new to a pod that runs.
         has_started = in_use and volume in used_volumes({**pod["spec"], "ephemeralContainers": []})
         path = await self._reconciler.mount(PodVolume(pod, name, backing, has_started, label))
         return path, f"kubernetes.io/{backing.plugin}"
+
+    async def _mount_label(self, pod: Pod, name: str, backing: claims.Backing) -> str:
+        """The SELinux label with which a volume is mounted, or "". Raises `VolumeError`."""
+        if not backing.volume or backing.block or backing.kind not in ("csi", "iscsi"):
+            return ""
+        label = selinux.mount_label(pod["spec"], name, backing.access_modes, self._file_context)
+        if label and backing.kind == "csi":
+            driver = await self._objects.csi_driver(backing.source["driver"])
+            return label if o.spec(driver or {}).get("seLinuxMount") else ""
+        return label
 
     async def _material(self, pod: Pod, volume: Mapping[str, Any]) -> Material:
         wanted, namespace = needs(volume), pod["metadata"].get("namespace", "default")
@@ -276,6 +291,10 @@ class VolumeManager:
     def groups(self, uid: str) -> list[int]:
         """The supplemental groups that the pod's PersistentVolumes ask for."""
         return sorted(self._held[uid].groups) if uid in self._held else []
+
+    def keeps_labels(self, uid: str) -> set[str]:
+        """The names of the pod's volumes whose files the runtime must not give an SELinux label."""
+        return set(self._held[uid].keep_labels) if uid in self._held else set()
 
     def plugins(self) -> list[str]:
         """The plugin of each volume that is set up, as Kubernetes names it."""
@@ -311,7 +330,8 @@ class VolumeManager:
         await asyncio.to_thread(host.remove_tree, self.pod_dir(uid) / SUB_PATHS)
         if self._reconciler is not None:
             await self._reconciler.unmount(uid)
-        await asyncio.to_thread(host.remove_tree, self.pod_dir(uid) / "volumes")
+        for part in ("volumes", host.DEVICES):
+            await asyncio.to_thread(host.remove_tree, self.pod_dir(uid) / part)
 
     async def remove(self, uid: str) -> None:
         """Unmount and delete the pod's whole directory. Idempotent. Raises OSError."""

@@ -33,6 +33,21 @@ class PodVolume:
         return self.pod["metadata"]["uid"]
 
     @property
+    def directory_name(self) -> str:
+        """The name of an in-tree volume in the pod's directory. Backup tools look for the PersistentVolume's.
+
+        If another volume of the pod has that name, it may be mounted there, so this one uses its own.
+        """
+        claim_of = {
+            each["name"]: claim_name(self.pod, each)
+            for each in self.pod["spec"]["volumes"]
+            if claim_name(self.pod, each) or self.backing.kind in each
+        }
+        own_claim = claim_of.get(self.name)
+        is_free = claim_of.get(self.backing.name, own_claim) == own_claim
+        return self.backing.name if self.backing.name and is_free else self.name
+
+    @property
     def read_only(self) -> bool:
         """A pod can name one claim in two volumes, which share a mount. The runtime restricts the reader."""
         claim_of = {each["name"]: claim_name(self.pod, each) for each in self.pod["spec"]["volumes"]}

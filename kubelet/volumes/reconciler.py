@@ -49,6 +49,8 @@ class _Entry:
     republish_at: dict[Target, float] = field(default_factory=dict)
     expanding: asyncio.Task[None] | None = None
     releasing: asyncio.Task[None] | None = None
+    selinux_label: str | None = None
+    """The label with which its first pod has had it mounted. It holds until the disk is released."""
 
     def forget(self, target: Target) -> None:
         self.disk.mounts.pop(target, None)
@@ -107,6 +109,7 @@ class Reconciler:
         name, target, needs_attachment, can_expand = await mounter.describe(volume)
         self._leave_other_disks(name, target)
         entry = self._entries.setdefault(name, _Entry(Disk(name), mounter))
+        _claim_label(entry, volume)
         entry.volumes[target] = volume
         self._identify(entry.disk, target)
         states.want(
@@ -315,6 +318,17 @@ async def _record_publishing(mount: states.Mount, step: Step, call: Awaitable[No
         mount.published = states.after_failure(step, before, was_refused=isinstance(error, VolumeError))
         raise
     mount.published = states.after_success(step)
+
+
+def _claim_label(entry: _Entry, volume: PodVolume) -> None:
+    """A file system has one SELinux label. Raises `VolumeError` if a new pod needs another."""
+    if entry.selinux_label is None:
+        entry.selinux_label = volume.selinux_label
+    if entry.selinux_label != volume.selinux_label and not volume.has_started:
+        raise VolumeError(
+            f"conflicting SELinux labels of volume {volume.backing.name or volume.name}: "
+            f'"{entry.selinux_label}" and "{volume.selinux_label}"'
+        )
 
 
 def _check_access_mode(disk: Disk, target: Target, volume: PodVolume) -> None:

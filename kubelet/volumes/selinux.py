@@ -1,8 +1,9 @@
 """SELinux labels of volumes (KEP-1710).
 
 On a machine with SELinux, a process can only read files with its own label. Normally the runtime changes the
-label of each file in a volume. A volume that one pod uses alone is mounted with the label instead, which
-takes no time however many files it has. Everything but `file_context` is pure.
+label of each file in a volume. A PersistentVolume can be mounted with the label instead, which takes no time
+however many files it has. Pods with different labels then cannot share it. Without the gate SELinuxMount,
+that is done only for volumes that one pod uses alone.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from apimachinery.podresources import containers_of
+from componentbase import features
 from kubelet.base.directories import read_text
 from kubelet.objects.payload import VolumeError
 from kubelet.pods.security import selinux_options
@@ -37,7 +39,7 @@ def mount_label(spec: Mapping[str, Any], volume: str, modes: Sequence[str], defa
 
     Raises `VolumeError` if containers with different labels use the volume.
     """
-    if not default or list(modes) != ALONE:
+    if not default or not (features.enabled("SELinuxMount") or list(modes) == ALONE):
         return ""
     of_pod = spec.get("securityContext") or {}
     found = [selinux_options(user.get("securityContext"), of_pod) for user in _users(spec, volume)]
@@ -47,6 +49,11 @@ def mount_label(spec: Mapping[str, Any], volume: str, modes: Sequence[str], defa
     if of_pod.get("seLinuxChangePolicy") == "Recursive":
         return ""
     return next(iter(labels), "")
+
+
+def mount_options(label: str) -> list[str]:
+    """The quotes are needed, because a level can contain a comma."""
+    return [f'context="{label}"'] if label else []
 
 
 def _users(spec: Mapping[str, Any], volume: str) -> Iterable[Mapping[str, Any]]:

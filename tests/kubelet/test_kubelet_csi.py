@@ -23,7 +23,7 @@ from hardway.simulation.storage.objects import NODE_LABEL, ZONE_LABEL
 from hardway.simulation.storage.services import rpc_error
 from kubelet.base import pluginmanager
 from kubelet.server.stats import summary
-from kubelet.volumes import attachments, expansion, mounts, reconciler
+from kubelet.volumes import attachments, expansion, mounts, reconciler, selinux
 from kubelet.volumes.csi import registration
 from kubelet.volumes.manager import SUB_PATHS
 from tests.kubelet.csidriver import NAME, NODE_ID, SocketDriver
@@ -127,6 +127,47 @@ def test_a_registered_driver_is_in_the_api(play_csi: Callable[..., None]) -> Non
         assert orjson.loads(metadata["annotations"]["csi.volume.kubernetes.io/nodeid"]) == {NAME: "node-7"}
         driver.stop()
         await world.api.until(lambda: not registered(world))
+
+    play_csi(scenario)
+
+
+def test_agents_find_a_raw_volume_by_the_name_of_its_persistent_volume(play_csi: Callable[..., None]) -> None:
+    async def scenario(world: World, driver: SocketDriver) -> None:
+        await provide(world)
+        volume = world.api.objects[PV]
+        await world.api.write(PV, {**volume, "spec": {**volume["spec"], "volumeMode": "Block"}})
+        raw = {**CONTAINER, "volumeMounts": [], "volumeDevices": [{"name": "v", "devicePath": "/dev/raw"}]}
+        uid = (await world.pod("p", volumes=[BY_CLAIM], containers=[raw]))["metadata"]["uid"]
+        await world.until_ready("p")
+        link = world.root / "pods" / uid / "volumeDevices/kubernetes.io~csi/pv"
+        assert world.runtime.config_of(world.running("c")).devices[0].host_path == str(link)
+        assert not link.readlink().is_absolute()
+        assert str(link.resolve()) == driver.requests("NodePublishVolume")[0].target_path
+
+    play_csi(scenario)
+
+
+@pytest.mark.parametrize("has_option", [True, False])
+def test_a_volume_that_is_mounted_with_an_selinux_label_is_only_for_pods_with_that_label(
+    play_csi: Callable[..., None], monkeypatch: pytest.MonkeyPatch, has_option: bool
+) -> None:
+    monkeypatch.setattr(selinux, "file_context", lambda: "u:r:t:s0")
+
+    async def scenario(world: World, driver: SocketDriver) -> None:
+        await provide(world, seLinuxMount=has_option)
+        for name, level in (("first", "s0:c1"), ("second", "s0:c2")):
+            context = {"seLinuxOptions": {"level": level}}
+            await world.pod(name, volumes=[BY_CLAIM], containers=[CONTAINER], securityContext=context)
+            await world.until_ready("first")
+        flags = driver.requests("NodeStageVolume")[0].volume_capability.mount.mount_flags
+        assert flags == ['context="u:r:t:s0:c1"'] * has_option
+        assert world.runtime.config_of(world.running("c")).mounts[0].selinux_relabel is not has_option
+        if has_option:
+            await world.api.until(lambda: world.api.events("FailedMount"))
+            assert "conflicting SELinux labels of volume pv" in world.api.events("FailedMount")[0]["message"]
+            await gone(world, "first")
+        await world.until_ready("second")
+        assert len(driver.requests("NodeStageVolume")) == 1 + has_option
 
     play_csi(scenario)
 

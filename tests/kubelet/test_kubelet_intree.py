@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import shutil
 import threading
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 
@@ -19,7 +21,9 @@ from kubelet.volumes.claims import Backing
 from kubelet.volumes.csi import model
 from kubelet.volumes.expansion import pending_size
 from kubelet.volumes.intree import disks, iscsi, nfs, tools
+from kubelet.volumes.mounter import PodVolume
 from tests.kubelet.builders import container
+from tests.kubelet.claims import VOLUME, bind_claim
 from tests.kubelet.disks import in_tree, pod_volume, set_up, tear_down
 from tests.kubelet.mounts import in_own_mounts
 from tests.kubelet.world import World
@@ -61,12 +65,59 @@ def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Programs:
 def test_nfs_gets_the_options_of_its_volume(tmp_path: Path, programs: Programs) -> None:
     backing = Backing("nfs", {"server": "files", "path": "/a b"}, "pv", ("hard, nfsvers=4.1",))
     path = asyncio.run(set_up(tmp_path, pod_volume("u", backing, read_only=True)))
-    assert path == tmp_path / "pods/u/volumes/kubernetes.io~nfs/v"
+    assert path == tmp_path / "pods/u/volumes/kubernetes.io~nfs/pv"
     assert programs.lines == [f"mount.nfs files:/a b {path} -o hard,nfsvers=4.1,ro,fg,retry=0"]
     (path / "data").touch()
     with pytest.raises(OSError, match="not empty"):
         asyncio.run(tear_down(tmp_path, "u"))
     assert (path / "data").exists(), "nothing in a volume is ever deleted"
+
+
+@pytest.mark.parametrize(
+    ("other", "name"),
+    [
+        ({"name": "other", "persistentVolumeClaim": {"claimName": "other"}}, "pv"),
+        ({"name": "pv", "configMap": {}}, "pv"),
+        ({"name": "pv", "persistentVolumeClaim": {"claimName": "data"}}, "pv"),
+        ({"name": "pv", "persistentVolumeClaim": {"claimName": "other"}}, "v"),
+        ({"name": "pv", "nfs": {}}, "v"),
+    ],
+)
+def test_a_directory_has_the_name_of_its_persistent_volume_unless_that_is_taken(
+    other: dict[str, Any], name: str
+) -> None:
+    volume = pod_volume("u", Backing("nfs", {}, "pv"))
+    volume.pod["spec"]["volumes"].append(other)
+    assert volume.directory_name == name
+    assert PodVolume(volume.pod, "v", Backing("nfs", {})).directory_name == "v"
+
+
+@pytest.mark.medium
+def test_a_running_pod_keeps_its_files_when_the_next_kubelet_names_the_directory_differently(
+    play: Callable[..., None],
+) -> None:
+    async def scenario(world: World) -> None:
+        disk = await bind_claim(world, "c1")
+        with mock.patch.object(PodVolume, "directory_name", "v"):  # as up to 0.10.0
+            uid = (await world.pod("p", volumes=[VOLUME]))["metadata"]["uid"]
+            await world.until_ready("p")
+        volumes, first = world.root / "pods" / uid / "volumes/kubernetes.io~local-volume", world.running("c")
+        (volumes / "v/file").write_text("kept")
+        await world.restart()
+        assert world.running("c") == first and not world.api.events("FailedMount")
+        assert [(volumes / name / "file").read_text() for name in ("v", "pv")] == ["kept", "kept"]
+        await world.api.delete_pod("p", grace=0)
+        await world.api.until(lambda: world.api.pod("p") is None)
+        assert not volumes.exists() and not mountinfo.mounted_below(world.root)
+        assert (disk / "file").read_text() == "kept"
+
+    in_own_mounts(lambda: play(scenario))
+
+
+def test_an_iscsi_disk_is_mounted_with_its_selinux_label(tmp_path: Path, programs: Programs) -> None:
+    volume = dataclasses.replace(pod_volume("u", Backing("iscsi", TARGET, "pv")), selinux_label="s0:c1,c2")
+    asyncio.run(set_up(tmp_path, volume))
+    assert programs.having('--options context="s0:c1,c2" /dev/null')
 
 
 @pytest.mark.parametrize(

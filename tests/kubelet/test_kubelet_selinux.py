@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
+from componentbase import features
 from kubelet.objects.payload import VolumeError
-from kubelet.volumes.csi import model
 from kubelet.volumes.selinux import file_context, file_label, mount_label
 
 DEFAULT = "system_u:object_r:container_file_t:s0"
@@ -35,8 +35,7 @@ def spec(*containers: dict[str, Any], **context: Any) -> dict[str, Any]:
         (spec(container(LEVEL), container()), ALONE, DEFAULT, LABEL),
         (spec(container(LEVEL), container({"level": "s0"}, "other")), ALONE, DEFAULT, LABEL),
         (spec(container(LEVEL)), ALONE, "", ""),  # no SELinux
-        (spec(container(LEVEL)), ("ReadWriteOnce",), DEFAULT, ""),
-        (spec(container(LEVEL)), ("ReadWriteOncePod", "ReadOnlyMany"), DEFAULT, ""),
+        (spec(container(LEVEL)), ("ReadWriteOnce",), DEFAULT, LABEL),
         (spec(container()), ALONE, DEFAULT, ""),
         (spec(container({"type": "t"})), ALONE, DEFAULT, ""),  # the runtime chooses the level
         (spec(container(LEVEL), seLinuxChangePolicy="Recursive"), ALONE, DEFAULT, ""),
@@ -49,7 +48,8 @@ def test_the_label_of_a_volume(of: dict[str, Any], modes: tuple[str, ...], defau
 
 def test_a_volume_cannot_have_two_labels() -> None:
     of = spec(container(LEVEL), container({"level": "s0"}))
-    assert mount_label(of, "data", ("ReadWriteOnce",), DEFAULT) == ""
+    with features.configured(["SELinuxMount=false"]):
+        assert mount_label(of, "data", ("ReadWriteOnce",), DEFAULT) == ""
     with pytest.raises(VolumeError, match=r"multiple SELinux labels found: .*:s0,system_u.*:s0:c1,c2"):
         mount_label(of, "data", ALONE, DEFAULT)
 
@@ -59,12 +59,12 @@ def test_role_and_type_of_a_process_are_not_those_of_its_files() -> None:
     assert file_label(options, DEFAULT) == "u:object_r:container_file_t:s0:c1,c2"
 
 
-def test_only_drivers_that_support_it_get_the_option() -> None:
-    volume = model.CsiVolume("d", "h", "pv", options=("ro",), label=LABEL)
-    assert model.labelled(volume, {"seLinuxMount": False}).options == ("ro",)
-    option = f'context="{LABEL}"'
-    assert model.labelled(volume, {"seLinuxMount": True}).options == ("ro", option)
-    assert model.labelled(model.CsiVolume("d", "h", "pv"), {"seLinuxMount": True}).options == ()
+@pytest.mark.parametrize(
+    ("modes", "label"), [(ALONE, LABEL), (("ReadWriteOnce",), ""), (("ReadWriteOncePod", "ReadOnlyMany"), "")]
+)
+def test_before_1_37_only_the_volume_of_a_single_pod_has_a_label(modes: tuple[str, ...], label: str) -> None:
+    with features.configured([], ["1.36"]):
+        assert mount_label(spec(container(LEVEL)), "data", modes, DEFAULT) == label
 
 
 def test_the_machines_label_is_read_from_its_policy(tmp_path: Path) -> None:

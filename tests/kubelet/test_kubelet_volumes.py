@@ -171,8 +171,10 @@ def test_host_path_types(tmp_path: Path) -> None:
     assert host.check_host_path({"path": str(tmp_path / "f"), "type": "FileOrCreate"}).is_file()
     assert host.check_host_path({"path": str(tmp_path / "absent")}) == tmp_path / "absent"
     for kind in ("Directory", "Socket", "BlockDevice"):
-        with pytest.raises(VolumeError, match="hostPath type check failed"):
+        with pytest.raises(VolumeError, match=r"hostPath type check failed: .*, it's a File"):
             host.check_host_path({"path": str(tmp_path / "f"), "type": kind})
+    with pytest.raises(VolumeError, match=r"is not a file, unable to determine its type: .* does not exist"):
+        host.check_host_path({"path": str(tmp_path / "absent"), "type": "File"})
     with pytest.raises(VolumeError, match="'Nonsense' is not supported"):
         host.check_host_path({"path": "/", "type": "Nonsense"})
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any
 
 from componentbase.csi.pb import csi_pb2 as pb
@@ -37,8 +37,6 @@ class CsiVolume:
     options: tuple[str, ...] = ()
     modes: tuple[str, ...] = ()
     attributes: Mapping[str, str] = field(default_factory=dict)
-    label: str = ""
-    """The SELinux label with which the volume is mounted, if its driver can do that."""
     secrets: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     """The Secrets by the call that needs them (stage, publish, expand): namespace and name."""
 
@@ -48,8 +46,8 @@ class CsiVolume:
         return unique_name(self.driver, self.handle)
 
 
-def persistent(volume: Object, *, read_only: bool = False, label: str = "") -> CsiVolume:
-    """A PersistentVolume; `read_only` and the SELinux label are from the pod."""
+def persistent(volume: Object, *, read_only: bool = False) -> CsiVolume:
+    """A PersistentVolume; `read_only` is from the pod."""
     spec = volume["spec"]
     csi = spec["csi"]
     secrets = {
@@ -67,7 +65,6 @@ def persistent(volume: Object, *, read_only: bool = False, label: str = "") -> C
         options=tuple(spec.get("mountOptions") or ()),
         modes=tuple(spec.get("accessModes") or ()),
         attributes=dict(csi.get("volumeAttributes") or {}),
-        label=label,
         secrets=secrets,
     )
 
@@ -108,13 +105,6 @@ def check_lifecycle(volume: CsiVolume, rules: Object) -> None:
         raise VolumeError(
             f'volume mode "{wanted}" not supported by driver {volume.driver} (only supports {modes or []})'
         )
-
-
-def labelled(volume: CsiVolume, rules: Object) -> CsiVolume:
-    """The volume with the mount option for its SELinux label (CSIDriver.spec.seLinuxMount)."""
-    if not volume.label or not rules.get("seLinuxMount"):
-        return volume
-    return replace(volume, options=(*volume.options, f'context="{volume.label}"'))
 
 
 def token_requests(rules: Object) -> list[TokenRequest]:

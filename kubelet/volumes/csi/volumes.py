@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -20,7 +20,7 @@ from componentbase.csi.pb import csi_pb2 as pb
 from componentbase.csi.volumes import CSI, driver_and_handle
 from kubelet.objects.payload import AttachLimitExceeded, TokenRequest, VolumeError
 from kubelet.objects.source import Objects
-from kubelet.volumes import ownership
+from kubelet.volumes import ownership, selinux
 from kubelet.volumes.attachments import Attachment, Attachments
 from kubelet.volumes.csi import model
 from kubelet.volumes.csi.driver import QUICK, Driver
@@ -85,7 +85,7 @@ class CsiVolumes:
             volume_id=csi.handle,
             publish_context=attachment.publish_context,
             staging_target_path=str(directory / STAGED),
-            volume_capability=_capability(driver, volume, await self._rules(csi)),
+            volume_capability=_capability(driver, volume),
             secrets=await self._secrets(csi, "stage"),
             volume_context=csi.attributes,
         )
@@ -131,7 +131,7 @@ class CsiVolumes:
             publish_context=attachment.publish_context,
             staging_target_path=self._staging_path(driver, csi),
             target_path=str(self.path(volume)),
-            volume_capability=_capability(driver, volume, rules),
+            volume_capability=_capability(driver, volume),
             readonly=csi.read_only,
             secrets=secrets,
             volume_context=context,
@@ -253,10 +253,12 @@ def _unmount_without_driver(directory: Path) -> None:
 def _csi_of(volume: PodVolume) -> CsiVolume:
     if not volume.backing.volume:
         return model.inline(volume.pod, {"name": volume.name, "csi": volume.backing.source})
-    return model.persistent(volume.backing.volume, read_only=volume.read_only, label=volume.selinux_label)
+    return model.persistent(volume.backing.volume, read_only=volume.read_only)
 
 
-def _capability(driver: Driver, volume: PodVolume, rules: Mapping[str, Any]) -> pb.VolumeCapability:
+def _capability(driver: Driver, volume: PodVolume) -> pb.VolumeCapability:
     """The pod's use of the volume. It names the fsGroup if the driver applies that itself."""
     group = ownership.fs_group(volume) if Capability.VOLUME_MOUNT_GROUP in driver.capabilities else None
-    return model.capability(model.labelled(_csi_of(volume), rules), driver.capabilities, group)
+    csi = _csi_of(volume)
+    labelled = replace(csi, options=(*csi.options, *selinux.mount_options(volume.selinux_label)))
+    return model.capability(labelled, driver.capabilities, group)

@@ -1,7 +1,10 @@
 """Mounts and unmounts the volumes of `plugins`. They are not staged: each pod has a mount of its own.
 
-    <root>/pods/<uid>/volumes/kubernetes.io~<plugin>/<volume>         the mount
-    <root>/pods/<uid>/plugins/kubernetes.io~<plugin>/<volume>.json    its record, which names the disk
+    <root>/pods/<uid>/volumes/kubernetes.io~<plugin>/<name>         the mount
+    <root>/pods/<uid>/plugins/kubernetes.io~<plugin>/<name>.json    its record, which names the disk
+
+The name is `PodVolume.directory_name`. A mount that an earlier kubelet made under another name stays until
+its pod terminates, because containers may use it.
 
 A server or a disk may stop responding at any time, so all work runs in threads of its own.
 """
@@ -27,7 +30,7 @@ from componentbase.csi.volumes import State
 from kubelet.base.blocking import BlockingCalls
 from kubelet.objects.payload import VolumeError
 from kubelet.objects.source import Objects
-from kubelet.volumes import claims, host, ownership
+from kubelet.volumes import claims, host, ownership, selinux
 from kubelet.volumes.attachments import Attachment, Attachments
 from kubelet.volumes.intree import disks, local, tools
 from kubelet.volumes.intree.plugins import PLUGINS
@@ -118,6 +121,7 @@ class InTreeVolumes:
     def _mount(self, volume: PodVolume, device: Path | None) -> Path:
         source, plugin = volume.backing.source, PLUGINS[volume.backing.kind]
         options = [*volume.backing.single_options, *(["ro"] if volume.read_only else [])]
+        options += selinux.mount_options(volume.selinux_label)
         path = self._mount_point(_target_of(volume))
         is_mounted = tools.is_mounted(path)
         if not is_mounted:
@@ -212,7 +216,7 @@ class InTreeVolumes:
             # Without a record, a raw volume has left only its share of a session.
             only_marked = {mark.name for mark in self._marks("*", plugin)} - {each.uid for each in targets}
             for uid in only_marked:
-                names = _names_in(self._root / "pods" / uid / host.DEVICES) or ["session"]
+                names = _names_in(self._pod_directory(uid, host.DEVICES, plugin)) or ["session"]
                 targets |= {Target(uid, plugin, name) for name in names}
             for target in sorted(targets):
                 record = self._read_record(target)
@@ -264,7 +268,7 @@ class InTreeVolumes:
 
 
 def _target_of(volume: PodVolume) -> Target:
-    return Target(volume.uid, volume.backing.plugin, volume.name)
+    return Target(volume.uid, volume.backing.plugin, volume.directory_name)
 
 
 def _describe(volume: PodVolume) -> Description:
@@ -275,7 +279,7 @@ def _describe(volume: PodVolume) -> Description:
         disk = f"kubernetes.io/{plugin.name}/{backing.name}"
     else:
         # The mounts of a file server share nothing, so one that hangs need not hold up another pod's.
-        disk = f"kubernetes.io/{plugin.name}/{volume.uid}-{volume.name}"
+        disk = f"kubernetes.io/{plugin.name}/{volume.uid}-{volume.directory_name}"
     needs_attachment = plugin.unique_name is not None and bool(backing.name)
     return Description(disk, _target_of(volume), needs_attachment, plugin.grows)
 
