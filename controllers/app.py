@@ -37,14 +37,15 @@ class Manager(process.Manager):
         self._options, self._entries = options, entries
 
     async def lead(self, client: RestClient) -> None:
+        entries = [entry for entry in self._entries if entry.is_enabled]
         async with contextlib.AsyncExitStack() as stack:
             accounts: Mapping[str, RestClient] = {}
             if self._values.use_service_account_credentials:
-                wanted = {entry.controller.account for entry in self._entries} - {""}
+                wanted = {entry.controller.account for entry in entries} - {""}
                 server = transport.load_anonymous(self._values.kubeconfig, self._values.master)
                 clients = credentials.open_clients(client, server, wanted, RealClock(), self.open_transport)
                 accounts = await stack.enter_async_context(clients)
-            builders = [each.build for each in self._entries]
+            builders = [each.build for each in entries]
             options = replace(self._options, root_ca_pem=self._root_ca())
             await run_controllers(client, options, builders, accounts, self.fence)
 

@@ -36,6 +36,7 @@ from controllers.selinuxwarning import SELinuxWarningController
 from controllers.serviceaccount import RootCAPublisher, ServiceAccountController
 from controllers.servicecidrs import ServiceCIDRController
 from controllers.statefulset import StatefulSetController
+from controllers.storagemigration import StorageVersionMigrator
 from controllers.ttl import TTLController
 from controllers.ttlafterfinished import TTLAfterFinishedController
 from controllers.volumeprotection import (
@@ -112,6 +113,7 @@ CONTROLLERS: Sequence[Entry[Options]] = (
     Entry(ResourceClaimController, "resource-claim-controller", ResourceClaimController),
     Entry(DeviceTaintEvictionController, "device-taint-eviction", DeviceTaintEvictionController),
     Entry(ServiceCIDRController, "service-cidr", ServiceCIDRController),
+    Entry(StorageVersionMigrator, "svm", StorageVersionMigrator, gate="StorageVersionMigrator"),
     Entry(GarbageCollector, "garbagecollector", GarbageCollector),
 )
 
@@ -119,11 +121,6 @@ CONTROLLERS: Sequence[Entry[Options]] = (
 # Controllers of the real manager that are missing here: name, alias, reason.
 REFUSED: Sequence[tuple[str, str, str]] = (
     ("storageversion-garbage-collector-controller", "storage-version-gc", "StorageVersions are not served"),
-    (
-        "storage-version-migrator-controller",
-        "storage-version-migrator",
-        "StorageVersionMigrations are not served",
-    ),
     (
         "validatingadmissionpolicy-status-controller",
         "validatingadmissionpolicy-status",

@@ -149,6 +149,9 @@ VOLUMEATTACHMENTS: GVR[api.VolumeAttachment] = _of(
 VOLUMEATTRIBUTESCLASSES: GVR[api.VolumeAttributesClass] = _of(
     "storage.k8s.io", "volumeattributesclasses", "VolumeAttributesClass", namespaced=False
 )
+STORAGEVERSIONMIGRATIONS: GVR[api.StorageVersionMigration] = _of(
+    "storagemigration.k8s.io", "storageversionmigrations", "StorageVersionMigration", namespaced=False
+)
 
 CLUSTERROLEBINDINGS: GVR[api.ClusterRoleBinding] = _of(
     "rbac.authorization.k8s.io", "clusterrolebindings", "ClusterRoleBinding", namespaced=False

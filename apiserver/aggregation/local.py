@@ -51,6 +51,7 @@ _GROUPS = {
     "discovery.k8s.io": 16200,
     "resource.k8s.io": 16200,
     "flowcontrol.apiserver.k8s.io": 16100,
+    "storagemigration.k8s.io": 15800,
 }
 _VERSIONS = {
     ("", "v1"): 1,

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from apiserver.auth.policyhelpers import EVENTS, RBAC_GROUP, READ, rule
 from apiserver.auth.rules import Rule
+from componentbase import features
 
 ALL_BUT_COLLECTION = "create delete get list patch update watch"
 APPS = "apps,extensions"
@@ -174,6 +175,7 @@ _STORAGE: dict[str, list[Rule]] = {
     "pv-protection-controller": [rule("get list update watch", "", "persistentvolumes"), EVENTS],
     "pvc-protection-controller": [
         rule("get list update watch", "", "persistentvolumeclaims"),
+        rule("update", "", "persistentvolumeclaims/status"),
         rule(READ, "", "pods"),
         EVENTS,
     ],
@@ -227,6 +229,7 @@ _CLUSTER: dict[str, list[Rule]] = {
         rule("patch update", "", "nodes/status"),
         rule("patch update", "", "pods/status"),
         rule("delete get list watch", "", "pods"),
+        rule(READ, "coordination.k8s.io", "leases"),
         EVENTS,
     ],
     "pod-garbage-collector": [
@@ -250,6 +253,12 @@ _CLUSTER: dict[str, list[Rule]] = {
     ],
     "root-ca-cert-publisher": [rule("create update", "", "configmaps"), EVENTS],
     "service-account-controller": [rule("create", "", "serviceaccounts"), EVENTS],
+    "storage-version-migrator-controller": [
+        rule("list patch", "*", "*"),
+        rule("get", "apiextensions.k8s.io", "customresourcedefinitions"),
+        rule("patch", "apiextensions.k8s.io", "customresourcedefinitions/status"),
+        rule("update", "storagemigration.k8s.io", "storageversionmigrations/status"),
+    ],
     "ttl-controller": [rule("list patch update watch", "", "nodes"), EVENTS],
     "validatingadmissionpolicy-status-controller": [
         rule(READ, "admissionregistration.k8s.io", "validatingadmissionpolicies"),
@@ -259,3 +268,15 @@ _CLUSTER: dict[str, list[Rule]] = {
 }
 
 CONTROLLERS = {**_WORKLOADS, **_NETWORK, **_STORAGE, **_CLUSTER}
+GATES = {
+    "storage-version-migrator-controller": "StorageVersionMigrator",
+}
+"""The roles that are created only while a feature gate is on, with that gate."""
+
+
+def enabled_roles() -> dict[str, list[Rule]]:
+    return {
+        name: rules
+        for name, rules in CONTROLLERS.items()
+        if name not in GATES or features.enabled(GATES[name])
+    }

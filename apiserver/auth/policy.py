@@ -8,7 +8,7 @@ Kubernetes gives them (plugin/pkg/auth/authorizer/rbac/bootstrappolicy).
 from __future__ import annotations
 
 from apimachinery.objects import Object
-from apiserver.auth.controllerpolicy import CONTROLLERS
+from apiserver.auth.controllerpolicy import enabled_roles
 from apiserver.auth.policyhelpers import EVENTS, FULL, RBAC_GROUP, READ, WRITE, rule, url
 from apiserver.auth.rules import Rule
 
@@ -368,7 +368,7 @@ def cluster_roles() -> list[Object]:
         labels = {AGGREGATE + PART_OF[name]: "true"} if name in PART_OF else None
         body = {"aggregationRule": {"clusterRoleSelectors": selectors}, "rules": combined}
         out.append(_object("ClusterRole", name, body, labels=labels))
-    for name, rules in CONTROLLERS.items():
+    for name, rules in enabled_roles().items():
         out.append(
             _object("ClusterRole", f"system:controller:{name}", {"rules": [each.as_dict() for each in rules]})
         )
@@ -379,7 +379,7 @@ def cluster_role_bindings() -> list[Object]:
     out = []
     for name, subjects in BINDINGS.items():
         out.append(_binding("ClusterRoleBinding", name, "ClusterRole", _subjects(subjects, "kube-system")))
-    for name in CONTROLLERS:
+    for name in enabled_roles():
         subject = [("ServiceAccount", name)]
         out.append(
             _binding(

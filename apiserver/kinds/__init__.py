@@ -45,6 +45,7 @@ from apiserver.kinds import (
     storagecapacity,
     storageclasses,
     storagedrivers,
+    storagemigrations,
     volumeclaims,
     volumes,
     webhooks,
@@ -92,6 +93,7 @@ _DECLARED = Scheme(
         apiservices,
         flowcontrol,
         devices,
+        storagemigrations,
     )
     for kind in family.KINDS
 )
@@ -105,6 +107,12 @@ def _with_unstored_versions(kind: Kind) -> Kind:
 
 
 SCHEME = Scheme(map(_with_unstored_versions, _DECLARED))
+GATES = {
+    "MutatingAdmissionPolicy": "MutatingAdmissionPolicy",
+    "MutatingAdmissionPolicyBinding": "MutatingAdmissionPolicy",
+    "StorageVersionMigration": "StorageVersionMigrator",
+}
+"""The kinds that are served only while a feature gate is on, with that gate."""
 
 
 def served_kinds(versions_turned_off: Collection[str]) -> Iterator[Kind]:
@@ -112,11 +120,11 @@ def served_kinds(versions_turned_off: Collection[str]) -> Iterator[Kind]:
     for kind in SCHEME:
         if kind.api_version in versions_turned_off:
             continue
-        if kind.kind.startswith("MutatingAdmissionPolicy") and not features.enabled(
-            "MutatingAdmissionPolicy"
-        ):
+        if kind.kind in GATES and not features.enabled(GATES[kind.kind]):
             continue
         if kind.kind == "Service" and not features.enabled("RelaxedServiceNameValidation"):
             yield replace(kind, name_rule="label-1035")
+        elif kind.kind == "HorizontalPodAutoscaler" and not features.enabled("HPAGeneration"):
+            yield replace(kind, strategy=replace(kind.strategy, has_generation=False))
         else:
             yield kind

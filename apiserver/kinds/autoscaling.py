@@ -61,6 +61,9 @@ def _validate(scaler: HorizontalPodAutoscaler) -> Iterator[Cause]:
 
 def _validate_status(new: HorizontalPodAutoscaler, _old: HorizontalPodAutoscaler) -> Iterator[Cause]:
     """Upstream: `ValidateHorizontalPodAutoscalerStatusUpdate`."""
+    for at, condition in enumerate(status_of(new).get("conditions") or ()):
+        path = f"status.conditions[{at}].observedGeneration"
+        yield from common.non_negative(path, condition.get("observedGeneration"))
     yield from common.non_negative("status.currentReplicas", status_of(new).get("currentReplicas"))
     yield from common.non_negative("status.desiredReplicas", status_of(new).get("desiredReplicas"))
 
@@ -123,7 +126,6 @@ KINDS = (
             prepare_create=_prepare_create,
             validate=_validate,
             status_validate_update=_validate_status,
-            has_generation=False,
         ),
     ),
 )

@@ -109,7 +109,6 @@ KINDS = (
             validate=_reading_v2(_V2.strategy.validate),
             status_prepare_update=_changing_v2(lambda new, old: restore(new, old, "spec")),
             status_validate_update=_reading_v2(_V2.strategy.status_validate_update),
-            has_generation=False,
         ),
         to_storage=to_v2,
         from_storage=from_v2,

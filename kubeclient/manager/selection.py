@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from componentbase import features
 from kubeclient.manager.loops import Context, Runnable
 
 log = logging.getLogger(__name__)
@@ -25,7 +26,8 @@ class Entry[OptionsT]:
     """One controller.
 
     `lacks` returns the name of the flag that it needs but was not given, or "". With `by_default=False` it
-    runs only when `--controllers` names it.
+    runs only when `--controllers` names it. With a `gate` it runs only while that feature gate is on, because
+    its kinds are not served otherwise.
     """
 
     controller: type[Runnable]
@@ -33,6 +35,11 @@ class Entry[OptionsT]:
     build: Callable[[Context[OptionsT]], Runnable]
     lacks: Callable[[OptionsT], str] = _always
     by_default: bool = True
+    gate: str = ""
+
+    @property
+    def is_enabled(self) -> bool:
+        return not self.gate or features.enabled(self.gate)
 
     @property
     def name(self) -> str:

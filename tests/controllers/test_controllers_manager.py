@@ -31,7 +31,7 @@ ALL = [entry.name for entry in registry.CONTROLLERS]
         (["deployment", "namespace-controller"], ["namespace-controller", "deployment-controller"]),
         (["-namespace"], []),
         (["*", "bootstrapsigner", "tokencleaner", "selinux-warning"], ALL),
-        (["*", "-storage-version-gc", "-storage-version-migrator-controller"], EVERY),
+        (["*", "-storage-version-gc"], EVERY),
     ],
 )
 def test_selection(wanted: list[str], names: list[str]) -> None:

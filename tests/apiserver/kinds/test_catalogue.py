@@ -73,6 +73,7 @@ deviceclasses - DeviceClass
 resourceclaims - ResourceClaim
 resourceclaimtemplates - ResourceClaimTemplate
 resourceslices - ResourceSlice
+storageversionmigrations - StorageVersionMigration
 flowschemas - FlowSchema
 prioritylevelconfigurations - PriorityLevelConfiguration
 validatingadmissionpolicies - ValidatingAdmissionPolicy

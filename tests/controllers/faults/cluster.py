@@ -31,11 +31,12 @@ from controllers.options import Options
 from controllers.quota import ResourceQuotaController
 from controllers.serviceaccount import RootCAPublisher, ServiceAccountController
 from controllers.servicecidrs import ServiceCIDRController
+from controllers.storagemigration import StorageVersionMigrator
 from kubeclient import resources as r
 from kubeclient.http1.message import Request, Response
 from pki.ca import Authority, certificate_pem, key_pem
 from tests.controllers import bootstraptokens as tokens
-from tests.controllers import certificates, make
+from tests.controllers import certificates, make, migrations
 from tests.controllers.faults.stage import Admin, Build
 from tests.controllers.faults.story import Phase, Story
 from tests.controllers.faults.workloads import (
@@ -315,6 +316,12 @@ async def pods_are_orphans(api: Admin) -> bool:
 DEPLOYED = Phase(created(r.DEPLOYMENTS, make.deployment(size=2)), sized(r.DEPLOYMENTS, "web", 2))
 WORKING: Sequence[Build] = (DeploymentController, replicasets, GarbageCollector)
 
+
+async def migrated(api: Admin) -> bool:
+    is_complete = await migrations.conditions(api) == migrations.SUCCEEDED
+    return is_complete and await migrations.stored_versions(api) == ["v2"]
+
+
 STORIES = {
     "namespace": Story(
         [NamespaceController],
@@ -390,6 +397,14 @@ STORIES = {
         [Phase(busy_deployment, scaled_to_three)],
         responses={"/apis/metrics.k8s.io/v1beta1/namespaces/default/pods": metrics},
         step=5.0,
+    ),
+    "storage version migration": Story(
+        [StorageVersionMigrator],
+        [
+            Phase(migrations.define, migrations.is_established),
+            Phase(migrations.store_in_the_old_version, migrations.stored_versions),
+            Phase(created(r.STORAGEVERSIONMIGRATIONS, migrations.migration()), migrated),
+        ],
     ),
     "garbage in the background": Story(
         WORKING, [DEPLOYED, Phase(deleted(r.DEPLOYMENTS, "web"), no_workload)], leaves_nothing=True

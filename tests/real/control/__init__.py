@@ -47,6 +47,7 @@ other stays Pending. A deleted pod exits at once, unless it has the label `slow`
 
 Instead of a list, a scenario may be a mapping with `steps` and with: `alone: true` (no other scenario and no
 other node, and pods get no node selector), `manager: [FLAG, ...]`, `scheduler: {its configuration}`, and
-`differs: REASON`, which allows steps with `side: ours` or `side: real`. Keys that start with a dot hold YAML
-anchors, and nested lists of steps are flattened. Cluster-scoped objects need `$ns` in their names.
+`differs: REASON`, which allows steps with `side: ours` or `side: real`. With `since: 37`, real daemons of an
+older version skip a scenario, or a step. Keys that start with a dot hold YAML anchors, and nested lists of
+steps are flattened. Cluster-scoped objects need `$ns` in their names.
 """

@@ -14,12 +14,14 @@ from pathlib import Path
 
 from deploy.system import packages
 from tests.real.control import runner, tables
-from tests.real.control.plane import SIDES
+from tests.real.control.plane import SIDES, minor_of
 from tests.support import needs
 
 
 def play(side: str, chosen: list[tables.Scenario], options: argparse.Namespace) -> bool:
     folder, failed, began = Path(tempfile.mkdtemp(prefix=f"control-{side}-")), [], time.monotonic()
+    minor = minor_of(side)
+    chosen = [each for each in chosen if each.since <= minor]
 
     def done(result: runner.Result) -> None:
         if result.failure:

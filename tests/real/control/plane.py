@@ -7,9 +7,10 @@ import sys
 from collections.abc import Sequence
 
 from apimachinery.objects import Object
+from componentbase import version
 from tests.apiserver import devserver
 from tests.real.control.paths import merged
-from tests.support import commandlines
+from tests.support import commandlines, needs
 from tests.support.launcher import Daemon
 
 SIDES = ("ours", "real")
@@ -34,9 +35,15 @@ REAL_MANAGER_FLAGS = (
 )
 
 
+def minor_of(side: str) -> int:
+    """The minor version of Kubernetes that a side's daemons have."""
+    return needs.version_of("kube-controller-manager")[1] if side == "real" else version.MINOR
+
+
 class Daemons:
     def __init__(self, side: str, server: devserver.Running) -> None:
         self.side, self._server = side, server
+        self.minor = minor_of(side)
         self._running: dict[str, tuple[object, Daemon]] = {}
         self._settings: dict[str, object] = {}
 

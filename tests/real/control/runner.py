@@ -142,7 +142,8 @@ class Runner:
             await self.cache.watch(kind)
         for number, step in enumerate(scenario.steps, 1):
             try:
-                if step.options.get("side", self.daemons.side) == self.daemons.side:
+                is_for_side = step.options.get("side", self.daemons.side) == self.daemons.side
+                if is_for_side and step.options.get("since", 0) <= self.daemons.minor:
                     await steps.perform(session, step)
                 await session.wait(lambda: True)
             except Exception as error:

@@ -10,7 +10,7 @@ from typing import Any
 import yaml
 
 FOLDER = Path(__file__).with_name("scenarios")
-OPTIONS = {"within", "after", "for", "first", "refused", "side"}
+OPTIONS = {"within", "after", "for", "first", "refused", "side", "since"}
 
 
 @dataclass(frozen=True)
@@ -29,6 +29,7 @@ class Scenario:
     manager: Sequence[str] = ()
     scheduler: Mapping[str, Any] = field(default_factory=dict)
     differs: str = ""
+    since: int = 0
 
     @property
     def daemon_steps(self) -> list[tuple[str, str]]:

@@ -14,7 +14,7 @@ import pytest
 from apimachinery.schema import table
 from controllers.registry import CONTROLLERS
 from scheduler.plugins import PLUGINS
-from tests.real.control import paths, runner, steps, tables
+from tests.real.control import paths, plane, runner, steps, tables
 from tests.support.seeds import sample
 
 SCENARIOS = {each.name: each for each in tables.scenarios()}
@@ -37,6 +37,8 @@ def failures(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
     def run(side: str) -> dict[str, str]:
         tests = [item.callspec.params for item in request.session.items if "failures" in item.fixturenames]
         chosen, found = [SCENARIOS[each["name"]] for each in tests if each["side"] == side], {}
+        minor = plane.minor_of(side)
+        chosen = [each for each in chosen if each.since <= minor]
         try:
             runner.run(
                 side, chosen, tmp_path_factory.mktemp(side), lambda r: found.update({r.name: r.failure})
@@ -54,6 +56,8 @@ def failures(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
 @pytest.mark.needs("etcd")
 @pytest.mark.parametrize(("side", "name"), RUNS)
 def test_scenario(failures: Callable[..., dict], side: str, name: str) -> None:
+    if SCENARIOS[name].since > plane.minor_of(side):
+        pytest.skip(f"needs the real daemons of 1.{SCENARIOS[name].since}")
     if failure := failures(side)[name]:
         pytest.fail(failure, pytrace=False)
 
