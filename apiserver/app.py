@@ -101,15 +101,15 @@ class Server:
         self.settings = Settings(event_ttl=int(values.event_ttl), trace_objects=values.trace_objects)
         self.registry = self._registry()
         self.access = Access(values, self.registry, self.scheme, self.hooks, signer)
+        self.reloader = self._reloader()
+        has_manifests = False
         if not values.read_only:  # such a server answers reviews, and must call no webhook for them
-            self.registry.admission = plugins.build(
-                values.enable_admission_plugins, values.disable_admission_plugins, self._admission_context()
-            )
-        self.bootstrap = Bootstrap(self.registry, self.scheme, store, values)
+            self.registry.admission = admission = self._admission()
+            has_manifests = bool(admission.manifests)
+        self.bootstrap = Bootstrap(self.registry, self.scheme, store, values, has_manifests=has_manifests)
         self.health = self._health()
         self.auditing = Auditing(values)
         self.app = self._app(authenticator or self.access)
-        self.reloader = self._reloader()
 
     def _reloader(self) -> Reloader:
         values = self.values
@@ -146,6 +146,13 @@ class Server:
             lambda address: is_cached(self.cacher, self.scheme, address),
         )
         return Registry(self.store, self.cacher, allocators={"services": services}, settings=self.settings)
+
+    def _admission(self) -> plugins.AdmissionChain:
+        enabled, disabled = self.values.enable_admission_plugins, self.values.disable_admission_plugins
+        chain = plugins.build(enabled, disabled, self._admission_context())
+        for manifests in chain.manifests:
+            self.reloader.follow_manifests(manifests)
+        return chain
 
     def _admission_context(self) -> plugins.Context:
         return plugins.Context(
@@ -459,7 +466,9 @@ def main(argv: Sequence[str]) -> int:
     values = declare_flags().parse(argv)
     wrong = options.check(values)
     wrong += plugins.unknown(values.enable_admission_plugins, values.disable_admission_plugins)
-    wrong += _file_flaws(values)
+    if not any(options.gate_flaws(values)):
+        with features.configured(values.feature_gates, values.emulated_version):  # a file may need a gate
+            wrong += _file_flaws(values)
     if wrong:
         if not argv:  # a learner tries this first, to see what the server needs
             wrong.append(options.NO_TOKENS)

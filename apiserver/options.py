@@ -395,7 +395,7 @@ def check(values: Values) -> list[str]:
         if bool(getattr(values, cert.replace("-", "_"))) != bool(getattr(values, key.replace("-", "_"))):
             wrong.append(f"--{cert} and --{key} go together")
     wrong += [*_audit_flaws(values), *_directive_flaws(values.strict_transport_security_directives)]
-    return [*wrong, *_gate_flaws(values), *_api_flaws(values.runtime_config)]
+    return [*wrong, *gate_flaws(values), *_api_flaws(values.runtime_config)]
 
 
 def complete(values: Values) -> list[str]:
@@ -447,7 +447,7 @@ def _directive_flaws(directives: Sequence[str]) -> Iterator[str]:
             yield f"--strict-transport-security-directives: {directive!r} is not {known}"
 
 
-def _gate_flaws(values: Values) -> Iterator[str]:
+def gate_flaws(values: Values) -> Iterator[str]:
     given = gates.parse(values.feature_gates)
     for name, state in given.items():
         if not gates.accepts(name, state, in_apiserver=True):

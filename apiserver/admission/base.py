@@ -18,6 +18,7 @@ from apimachinery.errors import StatusError
 from apimachinery.objects import Object, dig
 from apimachinery.scheme import Scheme
 from apiserver.admission.configuration import Section
+from apiserver.admission.manifests import Manifests
 from apiserver.auth.authorize import Union
 from apiserver.auth.rbacauthorizer import RBAC
 from apiserver.options import TOLERATION_SECONDS
@@ -81,6 +82,8 @@ class Plugin:
     """If this names resources, the plugin gets no calls for others."""
     connects = False
     """True if the plugin also wants to see exec, attach, portforward and proxy, which write nothing."""
+    manifests: Manifests | None = None
+    """Rules from files, which apply beside those in `configuration`."""
 
     @classmethod
     def read_settings(cls, section: Section | None) -> Any:
@@ -91,7 +94,7 @@ class Plugin:
     def __init__(self, context: Context) -> None:
         self.context = context
         # The cache of the objects that hold the plugin's rules, such as quotas. While it is empty, the chain
-        # skips the plugin.
+        # skips a plugin that has no manifests.
         self.configuration: ResourceCache | None = None
 
     def handles(self, call: Call) -> bool:

@@ -4,21 +4,32 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Iterator
+from typing import NamedTuple
 
 import orjson
 
 from apimachinery import selectors
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind
+from apimachinery.userfiles.shapes import Record
 from apiserver.admission.base import Context, Plugin
+from apiserver.admission.configuration import Section
+from apiserver.admission.manifests import CONFIG_VERSIONS, SETTINGS, Manifests
 from apiserver.admission.webhookrules import GROUP
+from apiserver.kinds.admissionrules import REVIEW_RESOURCES
 from apiserver.registry.call import Call
+from apiserver.storage.watchcache import ResourceCache
 
 POLICY_RESOURCES = frozenset(
     f"{sort}admissionpolic{ending}" for sort in ("mutating", "validating") for ending in ("ies", "ybindings")
 )
-# A policy for all resources must not break the authentication and authorization of other servers.
-REVIEW_GROUPS = ("authentication.k8s.io", "authorization.k8s.io")
+
+
+class _Source(NamedTuple):
+    """Policies and their bindings, from etcd or from a folder of manifests."""
+
+    policies: ResourceCache
+    bindings: ResourceCache
 
 
 class Unconfigured(Exception):
@@ -41,33 +52,47 @@ class BoundPolicies(Plugin):
     policies = ""
     bindings = ""
 
+    @classmethod
+    def read_settings(cls, section: Section | None) -> Manifests | None:
+        if section is None:
+            return None
+        with section.file.locating():
+            section.file.check_type(f"{cls.__name__}Configuration", CONFIG_VERSIONS)
+        folder = section.read(Record(*SETTINGS))["staticManifestsDir"]
+        return Manifests(cls.__name__, folder, [cls.policies, cls.bindings]) if folder else None
+
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self.configuration = context.objects(GROUP, self.bindings)
+        self.manifests = context.settings.get(type(self).__name__)
 
     def handles(self, call: Call) -> bool:
-        """Policies never apply to policies: otherwise one that refuses everything could not be deleted."""
-        if call.kind.group == GROUP and call.kind.resource in POLICY_RESOURCES:
-            return False
-        if call.kind.group in REVIEW_GROUPS:
+        if call.kind.group_resource in REVIEW_RESOURCES:
             return False
         # Every cluster has the policies of its add-ons. They should not slow down the writes of pods.
-        policies = self.context.objects(GROUP, self.policies).scan()
+        policies = (each for source in self._sources(call) for each in source.policies.scan())
         return any(_resources_of(each.data) & {"*", call.kind.resource} for each in policies)
 
-    def _bindings(self) -> dict[str, list[Object]]:
-        """The bindings, by the name of their policy."""
-        out: dict[str, list[Object]] = {}
-        for entry in self.context.objects(GROUP, self.bindings).scan():
-            binding = entry.decoded()
-            out.setdefault(binding["spec"]["policyName"], []).append(binding)
-        return out
+    def _sources(self, call: Call) -> Iterator[_Source]:
+        """Stored policies never apply to policies, or one that refuses everything could not be deleted."""
+        if self.manifests is not None:
+            yield _Source(self.manifests.objects(self.policies), self.manifests.objects(self.bindings))
+        if call.kind.group != GROUP or call.kind.resource not in POLICY_RESOURCES:
+            yield _Source(
+                self.context.objects(GROUP, self.policies), self.context.objects(GROUP, self.bindings)
+            )
 
-    def _policies(self, names: dict[str, list[Object]]) -> Iterator[tuple[str, Object]]:
-        for name in sorted(names):
-            entry = self.context.objects(GROUP, self.policies).get(name)
-            if entry is not None:
-                yield name, entry.decoded()
+    def _bound_policies(self, call: Call) -> list[tuple[Object, list[Object]]]:
+        """The policies with their bindings: those from manifests first, and each source sorted by name."""
+        bound = []
+        for source in self._sources(call):
+            bindings: dict[str, list[Object]] = {}
+            for entry in source.bindings.scan():
+                binding = entry.decoded()
+                bindings.setdefault(binding["spec"]["policyName"], []).append(binding)
+            policies = filter(None, map(source.policies.get, sorted(bindings)))
+            bound += [(policy.decoded(), bindings[policy.name]) for policy in policies]
+        return bound
 
     def _params(self, spec: Object, ref: Object | None, call: Call) -> list[Object | None]:
         """The parameters for a binding; [None] if it has none. Raises Unconfigured."""

@@ -36,6 +36,7 @@ class AdmissionChain:
     def __init__(self, plugins: Sequence[Plugin]) -> None:
         self._mutating = _Phase(plugins, "mutate", label="admit")
         self._validating = _Phase(plugins, "validate", label="validate")
+        self.manifests = [plugin.manifests for plugin in plugins if plugin.manifests is not None]
 
     async def mutate(self, call: Call) -> None:
         with tracing.span("mutating admission"):
@@ -75,7 +76,7 @@ class _Phase:
             rules = plugin.configuration
             if rules is not None and rules.unreadable:
                 _refuse_if_rule_is_unreadable(rules, call)
-            if rules is not None and not rules.entries:
+            if rules is not None and not rules.entries and plugin.manifests is None:
                 continue  # for example, the cluster has no webhooks
             if operation == "CONNECT" and not plugin.connects:
                 continue

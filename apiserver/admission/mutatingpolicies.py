@@ -1,7 +1,7 @@
 """MutatingAdmissionPolicy (KEP-3962): policies that change objects, before the webhooks run.
 
 The result of an expression is merged into the object as by server-side apply, or applied as a JSON patch.
-Policies run in the order of their names.
+Policies run in the order of their names, and those from manifests first.
 """
 
 from __future__ import annotations
@@ -36,10 +36,9 @@ class MutatingAdmissionPolicy(BoundPolicies):
         """Run the policies in turn, each once for each of its bindings."""
         if call.obj is None:
             return
-        bindings = self._bindings()
-        for name, policy in self._policies(bindings):
-            for binding in bindings[name]:
-                who = ("policy", name, binding["metadata"]["name"])
+        for policy, bindings in self._bound_policies(call):
+            for binding in bindings:
+                who = ("policy", policy["metadata"]["name"], binding["metadata"]["name"])
                 before = call.obj
                 if call.reinvocation.should_invoke(who, before) and await self._carry_out(
                     call, policy, binding

@@ -56,16 +56,15 @@ class ValidatingAdmissionPolicy(BoundPolicies):
     policies, bindings = POLICIES, BINDINGS
 
     async def validate(self, call: Call) -> None:
-        bindings = self._bindings()
         denied: StatusError | None = None
         matcher = Matcher(self.context, call)
-        for name, policy in self._policies(bindings):
+        for policy, bindings in self._bound_policies(call):
             spec = policy["spec"]
             seen = await matcher.match(spec.get("matchConstraints") or {})
             if seen is None:
                 continue
             of_all_bindings: list[_Result] = []
-            for binding in bindings[name]:
+            for binding in bindings:
                 resources = binding["spec"].get("matchResources")
                 if resources is not None and not await matcher.match_within(resources):
                     continue
@@ -73,7 +72,7 @@ class ValidatingAdmissionPolicy(BoundPolicies):
                 refusal = _take_actions(call, policy, binding, results)
                 denied = denied or refusal
                 of_all_bindings += results
-            _publish_annotations(call, name, of_all_bindings)
+            _publish_annotations(call, policy["metadata"]["name"], of_all_bindings)
         if denied is not None:
             raise denied
 

@@ -42,6 +42,7 @@ class Invocation:
     configuration: str
     index: int  # among all mutating webhooks, or among the validating ones that match
     round: int = 0  # 1 for a reinvocation
+    is_static: bool = False  # it comes from a manifest
 
     @property
     def place(self) -> str:

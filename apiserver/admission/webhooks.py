@@ -3,37 +3,58 @@
 from __future__ import annotations
 
 import asyncio
-import re
 import time
 from dataclasses import replace
 from pathlib import Path
+from typing import NamedTuple
 
 from apimachinery import errors
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.patch import json as json_patch
-from apimachinery.userfiles.shapes import Field, Record, Text
+from apimachinery.userfiles.shapes import Field, Record
 from apiserver.admission.base import Context, Plugin, forbid
 from apiserver.admission.configuration import Section
 from apiserver.admission.expressions import BUDGET, MATCH_BUDGET, Budget, Facts, met
+from apiserver.admission.manifests import ABSOLUTE_PATH, CONFIG_VERSIONS, SETTINGS, Manifests
 from apiserver.admission.matching import as_matched, selected, take
 from apiserver.admission.webhookcall import Invocation, WebhookCaller, annotate_mutation, annotate_patch
 from apiserver.admission.webhookrules import GROUP
+from apiserver.kinds.admissionrules import REVIEW_RESOURCES
 from apiserver.registry.call import Call
 from apiserver.registry.webhookcredentials import Users
 from apiserver.request.excused import excuse
 from apiserver.storage.watchcache import Derived, ResourceCache
-from componentbase import tlsutil
+from componentbase import features, tlsutil
 from componentbase.cel.expressions import CONDITION
 from componentbase.cel.runtime import Failed
 from componentbase.cel.timeouts import with_timeout
 from pki import kubeconfig
 
-_SETTINGS = Record(
-    Field("apiVersion", Text()),
-    Field("kind", Text()),
-    Field("kubeConfigFile", Text("an absolute file path", re.compile("/.+")), "", optional=True),
-)
+_SETTINGS = Record(*SETTINGS, Field("kubeConfigFile", ABSOLUTE_PATH, "", optional=True))
+
+
+class _Settings(NamedTuple):
+    users: Users | None = None  # the credentials with which this server calls webhooks
+    manifests: Manifests | None = None
+
+
+class _Configurations:
+    """The webhook configurations of one source: etcd, or a folder of manifests."""
+
+    def __init__(self, cache: ResourceCache, *, is_static: bool) -> None:
+        self._cache = cache
+        self._is_static = is_static
+        self._decoded = Derived(cache, lambda entry: entry.decoded().get("webhooks") or ())
+
+    def invocations(self, first_index: int) -> list[Invocation]:
+        """All webhooks, in the order of their configurations' names."""
+        self._decoded.update()
+        hooks = [(hook, name) for name in self._cache.entries for hook in self._decoded.values[name]]
+        return [
+            Invocation(hook, name, index, is_static=self._is_static)
+            for index, (hook, name) in enumerate(hooks, first_index)
+        ]
 
 
 class Webhooks(Plugin):
@@ -44,40 +65,49 @@ class Webhooks(Plugin):
     mutating = False
 
     @classmethod
-    def read_settings(cls, section: Section | None) -> Users:
-        """The credentials with which this server calls webhooks."""
+    def read_settings(cls, section: Section | None) -> _Settings:
         if section is None:
-            return {}
+            return _Settings()
         with section.file.locating():
-            section.file.check_type("WebhookAdmissionConfiguration", ["apiserver.config.k8s.io/v1"])
-        file = section.read(_SETTINGS)["kubeConfigFile"]
+            section.file.check_type("WebhookAdmissionConfiguration", CONFIG_VERSIONS)
+        fields = section.read(_SETTINGS)
+        file, folder = fields["kubeConfigFile"], fields["staticManifestsDir"]
         users = kubeconfig.load_users(Path(file)) if file else {}
         for user in users.values():
             # A damaged certificate must stop the start. Later, `failurePolicy: Ignore` would hide it.
             tlsutil.client_context(None, user.cert_pem, user.key_pem, insecure=True)
-        return users
+        return _Settings(users, Manifests(cls.__name__, folder, [cls.resource]) if folder else None)
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        users = context.settings.get(type(self).__name__)
+        users, self.manifests = context.settings.get(type(self).__name__, _Settings())
         self._caller = WebhookCaller(context, mutating=self.mutating, users=users)
         self.configuration: ResourceCache = context.objects(GROUP, self.resource)
-        self._decoded = Derived(self.configuration, lambda entry: entry.decoded().get("webhooks") or ())
+        self._sources = [_Configurations(self.configuration, is_static=False)]
+        if self.manifests is not None:
+            self._sources.insert(0, _Configurations(self.manifests.objects(self.resource), is_static=True))
+
+    def handles(self, call: Call) -> bool:
+        is_review = call.kind.group_resource in REVIEW_RESOURCES
+        return not (is_review and features.enabled("ExcludeAdmissionWebhookVirtualResources"))
 
     def _hooks(self) -> list[Invocation]:
-        """All webhooks, in the order of their configurations' names."""
-        self._decoded.update()
-        hooks = [(hook, name) for name in self.configuration.entries for hook in self._decoded.values[name]]
-        return [Invocation(hook, name, index) for index, (hook, name) in enumerate(hooks)]
+        """All webhooks. Those from manifests come first."""
+        invocations: list[Invocation] = []
+        for source in self._sources:
+            invocations += source.invocations(len(invocations))
+        return invocations
 
-    async def _seen(self, hook: Object, call: Call, budget: Budget) -> Call | None:
+    async def _seen(self, invocation: Invocation, call: Call, budget: Budget) -> Call | None:
         """The call in the version that the webhook wants; None if the webhook does not match.
 
-        Admission configurations are never sent: otherwise a webhook that refuses everything could not be
-        removed. Raises 403 if a match condition fails with an error, unless the webhook ignores failures.
+        A stored webhook never gets admission configurations: otherwise one that refuses everything could not
+        be removed. Raises 403 if a match condition fails with an error, unless the webhook ignores failures.
         `budget` is that of all webhooks together, so that their number does not matter.
         """
-        if call.kind.group == GROUP or not await selected(self.context, hook, call):
+        hook = invocation.hook
+        is_exempt = call.kind.group == GROUP and not invocation.is_static
+        if is_exempt or not await selected(self.context, hook, call):
             return None
         exact = hook.get("matchPolicy") == "Exact"
         found = await as_matched(self.context, call, hook.get("rules") or (), exact=exact)
@@ -107,10 +137,10 @@ class MutatingAdmissionWebhook(Webhooks):
         reinvocation = call.reinvocation
         for invocation in self._hooks():
             hook = invocation.hook
-            who = ("webhook", invocation.configuration, hook["name"])
+            who = ("webhook", invocation.is_static, invocation.configuration, hook["name"])
             if not reinvocation.should_invoke(who, call.obj):
                 continue
-            seen = await self._seen(hook, call, budget)
+            seen = await self._seen(invocation, call, budget)
             if seen is None:
                 continue
             before = call.obj
@@ -164,7 +194,7 @@ class ValidatingAdmissionWebhook(Webhooks):
         budget = Budget(BUDGET)
         matching: list[tuple[Invocation, Call]] = []
         for invocation in self._hooks():
-            if seen := await self._seen(invocation.hook, call, budget):
+            if seen := await self._seen(invocation, call, budget):
                 matching.append((Invocation(invocation.hook, invocation.configuration, len(matching)), seen))
         if not matching:
             return

@@ -6,7 +6,8 @@ in the background, and holds up no other.
 
 /readyz fails until every hook has succeeded once, so that the first clients of a new cluster find these
 objects. A cluster that is in use waits only briefly. Its webhooks see these writes too, and after a restart
-of the whole cluster their pods cannot start before the server is ready.
+of the whole cluster their pods cannot start before the server is ready. Admission manifests apply even in a
+new cluster, so with them /readyz does not wait for a hook that has failed.
 """
 
 from __future__ import annotations
@@ -91,7 +92,10 @@ class Hook(NamedTuple):
 class Bootstrap:
     """All hooks of one server. `run()` runs them once, then repeats the periodic ones."""
 
-    def __init__(self, registry: Registry, scheme: Scheme, store: Store, values: Values) -> None:
+    def __init__(
+        self, registry: Registry, scheme: Scheme, store: Store, values: Values, *, has_manifests: bool = False
+    ) -> None:
+        self._has_manifests = has_manifests
         self._registry = registry
         self._scheme = scheme
         self._values = values
@@ -157,6 +161,8 @@ class Bootstrap:
             with Contained(logger, "post-start hook failed, trying again", hook=name) as attempt:
                 await step()
             if attempt.failed:
+                if self._has_manifests:
+                    self._passed[name].set()
                 await asyncio.sleep(backoff.next())
                 continue
             self._passed[name].set()

@@ -1,14 +1,18 @@
-"""Validation of the `rules` and `matchConstraints` of webhooks and policies."""
+"""Validation that webhooks and policies share: their names, `rules` and `matchConstraints`."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from apimachinery import field, selectors
+from apimachinery import objects as o
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
 from apimachinery.objects import Object
+from apimachinery.scheme import Strategy
+from componentbase import features
 
 FAILURE_POLICIES = ("Fail", "Ignore")
 MATCH_POLICIES = ("Equivalent", "Exact")
@@ -16,6 +20,44 @@ OPERATIONS = ("*", "CONNECT", "CREATE", "DELETE", "UPDATE")
 SCOPES = ("*", "Cluster", "Namespaced")
 SELECTORS = ("namespaceSelector", "objectSelector")
 _RULES = ("resourceRules", "excludeResourceRules")
+
+REVIEW_RESOURCES = frozenset(
+    {
+        "selfsubjectreviews.authentication.k8s.io",
+        "tokenreviews.authentication.k8s.io",
+        "localsubjectaccessreviews.authorization.k8s.io",
+        "selfsubjectaccessreviews.authorization.k8s.io",
+        "selfsubjectrulesreviews.authorization.k8s.io",
+        "subjectaccessreviews.authorization.k8s.io",
+    }
+)
+"""Webhooks and policies skip these, so that a rule for all resources cannot break other servers' logins."""
+STATIC_SUFFIX = ".static.k8s.io"
+_RESERVED = (
+    f'names ending with "{STATIC_SUFFIX}" are reserved for static manifest-based configurations '
+    "and cannot be managed via the API"
+)
+
+
+def reserved_name_causes(obj: Object) -> Iterator[Cause]:
+    if o.name(obj).endswith(STATIC_SUFFIX) and features.enabled("ManifestBasedAdmissionControlConfig"):
+        yield field.invalid("metadata.name", o.name(obj), _RESERVED)
+
+
+def reserving_static_names(strategy: Strategy) -> Strategy:
+    """Refuse a new object with the name of a manifest. One that exists already only gets a warning."""
+
+    def validate(obj: Object) -> Iterator[Cause]:
+        yield from strategy.validate(obj)
+        yield from reserved_name_causes(obj)
+
+    def warnings(obj: Object, old: Object | None) -> Iterator[str]:
+        if o.name(obj).endswith(STATIC_SUFFIX):
+            yield f"metadata.name: {_RESERVED}"
+        yield from strategy.warnings(obj, old)
+
+    revalidate = strategy.revalidate or (lambda new, _old: strategy.validate(new))
+    return replace(strategy, validate=validate, revalidate=revalidate, warnings=warnings)
 
 
 def rule_causes(rule: Mapping[str, Any], path: str) -> Iterator[Cause]:

@@ -11,6 +11,7 @@ from apimachinery.kinds import checks, common
 from apimachinery.kinds.common import column, spec_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
+from apiserver.kinds.admissionrules import reserving_static_names
 from apiserver.kinds.policies import (
     GROUP,
     binding_causes,
@@ -80,16 +81,20 @@ def _in(version: str) -> Callable[[Object], Object]:
     return lambda obj: {**obj, "apiVersion": f"{GROUP}/{version}"}
 
 
-_POLICY = Strategy(
-    default=default_policy,
-    validate=_policy,
-    revalidate=_policy,
-    allow_unconditional_update=False,
+_POLICY = reserving_static_names(
+    Strategy(
+        default=default_policy,
+        validate=_policy,
+        revalidate=_policy,
+        allow_unconditional_update=False,
+    )
 )
-_BINDING = Strategy(
-    default=default_binding,
-    validate=_validate_binding,
-    allow_unconditional_update=False,
+_BINDING = reserving_static_names(
+    Strategy(
+        default=default_binding,
+        validate=_validate_binding,
+        allow_unconditional_update=False,
+    )
 )
 
 

@@ -15,7 +15,12 @@ from apimachinery.kinds.common import column, spec_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
 from apiserver.kinds import statusconditions
-from apiserver.kinds.admissionrules import FAILURE_POLICIES, default_match, match_causes
+from apiserver.kinds.admissionrules import (
+    FAILURE_POLICIES,
+    default_match,
+    match_causes,
+    reserving_static_names,
+)
 from componentbase.cel.expressions import (
     ANNOTATION,
     Scope,
@@ -247,14 +252,16 @@ KINDS = (
             column("ParamKind", param_kind_cell),
             common.AGE,
         ),
-        strategy=Strategy(
-            default=default_policy,
-            prepare_create=common.drop_status,
-            validate=_policy,
-            revalidate=_policy,
-            status_keeps_metadata=common.USER_METADATA,
-            status_validate_update=_validate_status,
-            allow_unconditional_update=False,
+        strategy=reserving_static_names(
+            Strategy(
+                default=default_policy,
+                prepare_create=common.drop_status,
+                validate=_policy,
+                revalidate=_policy,
+                status_keeps_metadata=common.USER_METADATA,
+                status_validate_update=_validate_status,
+                allow_unconditional_update=False,
+            )
         ),
     ),
     Kind(
@@ -270,10 +277,12 @@ KINDS = (
             column("ParamRef", param_ref_cell),
             common.AGE,
         ),
-        strategy=Strategy(
-            default=default_binding,
-            validate=_validate_binding,
-            allow_unconditional_update=False,
+        strategy=reserving_static_names(
+            Strategy(
+                default=default_binding,
+                validate=_validate_binding,
+                allow_unconditional_update=False,
+            )
         ),
     ),
 )

@@ -11,8 +11,16 @@ from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds.admissionrules import FAILURE_POLICIES, MATCH_POLICIES, SELECTORS, rule_causes
+from apiserver.kinds.admissionrules import (
+    FAILURE_POLICIES,
+    MATCH_POLICIES,
+    REVIEW_RESOURCES,
+    SELECTORS,
+    reserving_static_names,
+    rule_causes,
+)
 from apiserver.kinds.webhookclientconfig import client_config
+from componentbase import features
 from componentbase.cel.expressions import CONDITION, match_conditions
 
 DEFAULT_TIMEOUT, MAX_TIMEOUT = 10, 30
@@ -131,6 +139,20 @@ def _review_versions(versions: Sequence[str], path: str, rules: _Rules) -> Itera
         yield field.invalid(path, versions, f"must include at least one of {', '.join(REVIEWS)}")
 
 
+def _warnings(configuration: Object, _old: Object | None) -> Iterator[str]:
+    """A warning for each review that a rule names without a wildcard, because the webhook will not get it."""
+    if not features.enabled("ExcludeAdmissionWebhookVirtualResources"):
+        return
+    for index, hook in enumerate(configuration.get("webhooks") or ()):
+        for at, rule in enumerate(hook.get("rules") or ()):
+            groups, resources = rule.get("apiGroups") or (), rule.get("resources") or ()
+            named = dict.fromkeys(f"{resource}.{group}" for group in groups for resource in resources)
+            for name in named if "*" not in resources else ():
+                if name in REVIEW_RESOURCES:
+                    effect = "is excluded from admission webhooks; this rule will have no effect"
+                    yield f"webhooks[{index}].rules[{at}]: {name} {effect}"
+
+
 def _count(configuration: Object) -> int:
     return len(configuration.get("webhooks") or ())
 
@@ -144,11 +166,14 @@ def _kind(name: str, resource: str, *, mutating: bool) -> Kind:
         namespaced=False,
         categories=("api-extensions",),
         columns=(common.NAME, common.column("Webhooks", _count, "integer"), common.AGE),
-        strategy=Strategy(
-            default=_defaults(mutating=mutating),
-            validate=_validate,
-            revalidate=_revalidate,
-            allow_unconditional_update=False,
+        strategy=reserving_static_names(
+            Strategy(
+                default=_defaults(mutating=mutating),
+                validate=_validate,
+                revalidate=_revalidate,
+                warnings=_warnings,
+                allow_unconditional_update=False,
+            )
         ),
     )
 

@@ -81,6 +81,8 @@ def _references(file: Path, depth: int = 2) -> Iterator[Path]:
         if REFERENCE.fullmatch(name) and os.path.isfile(path):  # noqa: PTH113 - no error for any text
             yield path
             yield from _references(path, depth - 1)
+        elif name == "staticManifestsDir" and os.path.isdir(path):  # noqa: PTH112
+            yield path
 
 
 def _program(name: str) -> list[Path]:

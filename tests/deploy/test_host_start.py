@@ -245,6 +245,14 @@ def test_a_host_sees_the_files_that_the_topology_names_and_nothing_next_to_them(
     assert not [mount for mount in mountinfo.read() if mount.place.is_relative_to("/srv/build")]
 
 
+def test_a_host_sees_the_folder_of_admission_manifests(hosts: Hosts, machine: PrivateMachine) -> None:
+    machine.write("/srv/project/config.yaml", "plugins: [configuration: {staticManifestsDir: /srv/build}]")
+    machine.write("/srv/build/policy.yaml", "policy")
+    cluster = replace(CLUSTER, units={"kubelet": UnitOverride("", {"config": "/srv/project/config.yaml"})})
+    hosts.start(plan(), cluster=cluster)
+    assert hosts.sh("worker-0", "cat /srv/build/policy.yaml") == "policy"
+
+
 @pytest.mark.parametrize("call", ["/srv/real/bin/program", '"$(dirname "$0")/../real/bin/program"'])
 def test_a_named_script_can_run_a_program_that_has_its_own_libraries(
     hosts: Hosts, machine: PrivateMachine, monkeypatch: pytest.MonkeyPatch, call: str

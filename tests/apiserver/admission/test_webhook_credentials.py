@@ -68,7 +68,7 @@ def test_the_user_of_the_current_context_is_the_last_resort(tmp_path: Path) -> N
     ("user", "fields", "message"),
     [
         ({}, {"kubeConfigFile": "relative"}, "must be an absolute file path"),
-        ({}, {"staticManifestsDir": "/etc"}, "staticManifestsDir"),
+        ({}, {"staticManifestsDir": "relative"}, "must be an absolute file path"),
         ({}, {"kind": "Other"}, "kind must be WebhookAdmissionConfiguration"),
         ({"username": "ann"}, {}, "username: not supported"),
         ({"client-certificate-data": "eA==", "client-key-data": "eA=="}, {}, "cannot load the certificate"),
