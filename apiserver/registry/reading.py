@@ -94,7 +94,7 @@ class Reader:
         if cache.converter is not None and cache.converter.is_behind and key not in cache.unreadable:
             return await self._get_from_store(kind, namespace, name)
         if key in cache.unreadable:
-            raise storageerrors.unreadable(kind, [cache.unreadable[key]])
+            raise storageerrors.unreadable(cache.unreadable[key])
         entry = cache.get(key)
         if entry is None:
             raise errors.not_found(kind.group, kind.resource, name)
@@ -141,7 +141,7 @@ class Reader:
             places = ((key.rpartition("/"), why) for key, why in unreadable.items())
             reasons = [why for (at, _, own), why in places if namespace in ("", at) and name in ("", own)]
             if reasons:
-                raise storageerrors.unreadable(kind, reasons)
+                raise storageerrors.unreadable_in_list(kind, reasons)
 
     def selected(
         self, kind: Kind, namespace: str, options: ListOptions, start: str = "", most: int | None = None
@@ -243,7 +243,9 @@ class Reader:
                 page = await until_deadline(
                     self._store.list, prefix, start=position, limit=options.limit, revision=revision
                 )
-                decoded = await self._decode(kind, page.readable())
+                if reasons := [item.fault for item in page.items if item.fault]:
+                    raise storageerrors.unreadable_in_list(kind, reasons)
+                decoded = await self._decode(kind, page.items)
                 entries += [entry for entry in decoded if accepts is None or accepts(entry)]
                 if not page.more or (options.limit and len(entries) >= options.limit):
                     break

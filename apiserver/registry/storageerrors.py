@@ -19,7 +19,9 @@ from apiserver.storage.interface import (
     Undecodable,
     WriteOutcomeUnknown,
 )
+from componentbase import features
 
+MOST_CORRUPT_KEYS = 100
 MODIFIED = "the object has been modified; please apply your changes to the latest version and try again"
 # kube-apiserver meets the same limit of gRPC before it sends. Users search for its words.
 _TOO_LARGE_TO_RECEIVE = "grpc: received message larger than max"
@@ -58,15 +60,39 @@ def as_status(error: StorageError, kind: Kind | None = None, name: str = "") -> 
     if isinstance(error, Refused):  # runbooks quote etcd's words, and a retry would not help
         return errors.status(500, "", str(error).replace(_TOO_LARGE_TO_RECEIVE, _TOO_LARGE_TO_SEND))
     if isinstance(error, Undecodable):
-        return unreadable(kind, [str(error)])
+        return unreadable(str(error))
     return errors.internal_error(f"storage: {error}")
 
 
-def unreadable(kind: Kind | None, reasons: Sequence[str]) -> StatusError:
-    """The 500 for stored objects that cannot be decrypted or decoded. Each reason names a key."""
-    more = f" (and {len(reasons) - 1} more)" if len(reasons) > 1 else ""
-    what = kind.group_resource if kind else "objects"
-    return errors.internal_error(f"stored {what} cannot be read: {reasons[0]}{more}")
+def unreadable(reason: str) -> StatusError:
+    """The 500 for a stored object that cannot be decrypted or decoded. The reason begins with its key."""
+    return errors.internal_error(_describe_corrupt(reason))
+
+
+def unreadable_in_list(kind: Kind, reasons: Sequence[str]) -> StatusError:
+    """The 500 for a list or watch. Its causes name the keys, so that an administrator can delete them."""
+    if not features.enabled("AllowUnsafeMalformedObjectDeletion"):
+        return unreadable(reasons[0])
+    causes = [
+        {"reason": "UnexpectedServerResponse", "message": _describe_corrupt(reason), "field": _key_in(reason)}
+        for reason in reasons[:MOST_CORRUPT_KEYS]
+    ]
+    message = f"failed to read one or more {kind.group_resource} from the storage: {causes[0]['message']}"
+    if len(causes) > 1:
+        message += f" (and {len(causes) - 1} more)"
+    if len(causes) == MOST_CORRUPT_KEYS:
+        causes.append({"reason": "FieldValueTooMany", "message": "too many errors, the list is truncated"})
+    group = {"group": kind.group} if kind.group else {}
+    details = {"name": "list", **group, "kind": kind.resource, "causes": causes}
+    return errors.status(500, "StorageReadError", message, details=details)
+
+
+def _describe_corrupt(reason: str) -> str:
+    return f"StorageError: corrupt object, Key: {reason}"
+
+
+def _key_in(reason: str) -> str:
+    return reason.partition(": ")[0]
 
 
 def too_large_version(wanted: int, current: int) -> StatusError:

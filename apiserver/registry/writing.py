@@ -34,7 +34,7 @@ from apiserver.registry.reading import relative_key, storage_key
 from apiserver.registry.storageerrors import until_deadline
 from apiserver.storage import codec
 from apiserver.storage.cacher import Cacher
-from apiserver.storage.entries import decode_converted, encode_converted, with_spec_of
+from apiserver.storage.entries import decode_converted, encode_converted, is_corrupt, with_spec_of
 from apiserver.storage.interface import (
     KeyExists,
     Refused,
@@ -42,6 +42,7 @@ from apiserver.storage.interface import (
     StorageError,
     Store,
     Stored,
+    Undecodable,
     WriteOutcomeUnknown,
 )
 
@@ -170,6 +171,26 @@ class Storage:
             revision = await _note_outcome(call, self._store.delete(_key_of(call), _revision_of(old)))
             await self._set_version_and_await_cache(call, last_state, revision)
 
+    async def delete_corrupt(self, call: Call) -> None:
+        """Delete a key whose value cannot be read. Raises 409 if it can be read, or changes meanwhile."""
+        group, resource, key = call.kind.group, call.kind.resource, _key_of(call)
+        try:
+            # Unlike a get, a list also returns the revision of a value that it cannot decrypt.
+            page = await until_deadline(self._store.list, key, limit=1)
+            if not page.items or page.items[0].key != key:
+                raise errors.not_found(group, resource, call.name)
+            if not await is_corrupt(call.kind, page.items[0]):
+                why = "unsafe deletion is not allowed because the object is decodable from storage"
+                raise errors.conflict(group, resource, call.name, why)
+            if not call.dry_run:
+                revision = await self._store.delete(key, page.items[0].revision)
+                # Until the cache has the deletion, it fails the requests that the object may concern.
+                await self._cacher.wait_for(revision, CACHE_WAIT_SECONDS)
+        except Undecodable:  # the value of the writer who was faster
+            raise errors.conflict(group, resource, call.name, storageerrors.MODIFIED) from None
+        except StorageError as error:
+            raise storageerrors.as_status(error, call.kind, call.name) from error
+
     async def check_unchanged(self, call: Call, old: Object) -> Stored:
         """Returns `old` as etcd has it. Raises RevisionMismatch if it no longer does."""
         current = await self._read_from_etcd(call)
@@ -221,7 +242,7 @@ class Storage:
         cache = self._cacher.of(call.kind)
         key = relative_key(call.kind, call.namespace, call.name)
         if key in cache.unreadable:
-            raise storageerrors.unreadable(call.kind, [cache.unreadable[key]])
+            raise storageerrors.unreadable(cache.unreadable[key])
         entry = cache.get(key)
         # The object may be too new for the cache. And a dry run has no write that would notice a stale one.
         if entry is None or call.dry_run:

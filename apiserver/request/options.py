@@ -19,6 +19,7 @@ PROPAGATIONS = ("Foreground", "Background", "Orphan")
 FIELD_VALIDATIONS = ("", "Ignore", "Warn", "Strict")
 MATCHES = ("Exact", "NotOlderThan", "")
 _MATCH = "resourceVersionMatch"
+UNSAFE_DELETION = "ignoreStoreReadErrorWithClusterBreakingPotential"
 
 
 class ListOptions(NamedTuple):
@@ -33,6 +34,13 @@ class ListOptions(NamedTuple):
     bookmarks: bool = False
     send_initial_events: bool | None = None
     timeout_seconds: int | None = None
+
+    @property
+    def is_watch_list(self) -> bool:
+        """True for a watch that replaces a list (KEP-3157): a bookmark ends its initial objects."""
+        if self.send_initial_events is None:
+            return self.bookmarks and self.resource_version in ("", "0") and features.enabled("WatchList")
+        return self.bookmarks and self.send_initial_events
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +64,7 @@ class DeleteOptions:
     uid: str = ""
     resource_version: str = ""
     cascades: bool = False  # `orphanDependents: false`, the old form
+    is_unsafe: bool = False  # UNSAFE_DELETION, for an object that cannot be read
     as_sent: Mapping[str, Any] | None = None  # for admission
 
 
@@ -182,27 +191,37 @@ def delete_options_in_query(info: RequestInfo) -> DeleteOptions:
     for name in ("propagationPolicy", "dryRun"):
         if name in info.query:
             body[name] = info.query[name] if name == "dryRun" else info.first(name)
-    if info.first("orphanDependents"):
-        body["orphanDependents"] = info.flag("orphanDependents")
+    for name in ("orphanDependents", UNSAFE_DELETION):
+        if info.first(name):
+            body[name] = info.flag(name)
     return delete_options(body)
 
 
 def delete_options(body: Mapping[str, Any]) -> DeleteOptions:
     """Check DeleteOptions that fit their schema. Raises 422."""
+    if UNSAFE_DELETION in body and not features.enabled("AllowUnsafeMalformedObjectDeletion"):
+        body = {name: value for name, value in body.items() if name != UNSAFE_DELETION}
     grace, preconditions = body.get("gracePeriodSeconds"), body.get("preconditions") or {}
     propagation, orphans, dry = (
         body.get("propagationPolicy"),
         body.get("orphanDependents"),
         body.get("dryRun") or [],
     )
-    _refuse("DeleteOptions", list(_delete_causes(propagation, orphans, dry)))
+    _refuse("DeleteOptions", [*_delete_causes(propagation, orphans, dry), *_unsafe_causes(body)])
     if orphans is not None:
         propagation = "Orphan" if orphans else "Background"
     uid, version = str(preconditions.get("uid") or ""), str(preconditions.get("resourceVersion") or "")
     if grace is not None and grace < 0:
         grace = 1
     return DeleteOptions(
-        bool(dry), grace, propagation or "", uid, version, cascades=orphans is False, as_sent=body
+        bool(dry),
+        grace,
+        propagation or "",
+        uid,
+        version,
+        cascades=orphans is False,
+        is_unsafe=bool(body.get(UNSAFE_DELETION)),
+        as_sent=body,
     )
 
 
@@ -213,6 +232,13 @@ def _delete_causes(propagation: Any, orphans: Any, dry: Any) -> Iterator[Cause]:
     if propagation is not None and propagation not in PROPAGATIONS:
         yield field.not_supported("propagationPolicy", propagation, (*PROPAGATIONS, "nil"))
     yield from _dry_run_causes(dry)
+
+
+def _unsafe_causes(body: Mapping[str, Any]) -> Iterator[Cause]:
+    """These options would need the object that an unsafe deletion cannot read."""
+    for name in ("propagationPolicy", "orphanDependents", "gracePeriodSeconds", "preconditions"):
+        if body.get(UNSAFE_DELETION) and body.get(name) is not None:
+            yield field.invalid(UNSAFE_DELETION, True, f"cannot be set together with .{name}")
 
 
 def _integer(info: RequestInfo, name: str) -> int:

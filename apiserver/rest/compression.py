@@ -1,18 +1,26 @@
 """Compresses large responses by Kubernetes' rule: gzip at level 1, above 128 KiB, if accepted.
 
-Watches, logs and proxied connections are left alone, because their clients wait for each piece.
+Logs, proxied connections and most watches are left alone, because their clients wait for each piece.
+
+A watch that replaces a list is compressed whatever its size (the gate WatchListCompression). Each chunk
+is a whole gzip member, as upstream. So an idle watch holds no compressor, and watchers can share a chunk.
 """
 
 from __future__ import annotations
 
+import contextlib
+from collections.abc import AsyncGenerator, AsyncIterator
 from dataclasses import dataclass
-from typing import Final
+from functools import lru_cache
+from typing import Final, cast
 
 from isal import isal_zlib
 
 from apiserver.flowcontrol.flow import is_long_running
-from apiserver.request.message import STATE, App, Message, Receive, Request, Scope, Send
+from apiserver.request.message import STATE, App, Message, Receive, Request, Scope, Send, Stream
+from apiserver.request.options import ListOptions
 from componentbase import features
+from componentbase.http.server import Push
 from componentbase.pacing import paced
 
 THRESHOLD: Final = 128 << 10  # bytes
@@ -28,8 +36,7 @@ class Compress:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request: Request = scope[STATE]
-        accepted = map(str.strip, request.headers.get("accept-encoding", "").split(","))
-        if "gzip" in accepted and request.method != "HEAD" and not is_long_running(request.info):
+        if _accepts_gzip(request) and request.method != "HEAD" and not is_long_running(request.info):
             send = _ResponseWriter(request, send).send
         await self.app(scope, receive, send)
 
@@ -91,3 +98,32 @@ def _may_be_compressed(start: Message) -> bool:
     if small or not features.enabled("APIResponseCompression"):
         return False
     return b"content-encoding" not in headers and b"content-range" not in headers
+
+
+def _accepts_gzip(request: Request) -> bool:
+    return "gzip" in map(str.strip, request.headers.get("accept-encoding", "").split(","))
+
+
+def is_wanted_for_watch(request: Request, options: ListOptions) -> bool:
+    return options.is_watch_list and _accepts_gzip(request) and features.enabled("WatchListCompression")
+
+
+def compressed(watch: Stream) -> Stream:
+    headers = {"Content-Encoding": "gzip", "Vary": "Accept-Encoding"}
+    return Stream(_members(watch.chunks), watch.content_type, headers=headers)
+
+
+def compressing(push: Push) -> Push:
+    return lambda chunk: push(_member(chunk))
+
+
+async def _members(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    async with contextlib.aclosing(cast("AsyncGenerator[bytes]", chunks)):
+        async for chunk in chunks:
+            yield _member(chunk)
+            del chunk  # the next one may come in an hour
+
+
+@lru_cache(1)  # the dispatcher gives the same chunk to several watchers in a row
+def _member(chunk: bytes) -> bytes:
+    return isal_zlib.compress(chunk, 1, wbits=_GZIP)

@@ -15,7 +15,7 @@ Invariants:
 
 - The format is negotiated first. A client that gets "406 Not Acceptable" has changed nothing.
 - The chain has authorized the request's verb. An update or an apply that turns out to create its object
-  needs the permission to create too, which is checked here.
+  needs the permission to create too, which is checked here. So is the verb for deleting a corrupt object.
 
 Upstream: `endpoints/handlers`, with one file for each verb.
 """
@@ -25,7 +25,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
-from apimachinery import errors, table
+from apimachinery import errors, field, table
 from apimachinery.api import ObjectMeta
 from apimachinery.errors import StatusError
 from apimachinery.managedfields.owners import name_from_agent
@@ -38,7 +38,7 @@ from apiserver.registry.registry import Registry, Replacement
 from apiserver.registry.virtual import VirtualResource
 from apiserver.request import negotiate, options, protobuf
 from apiserver.request.message import JSON, AnyResponse, Request, Stream
-from apiserver.rest import bodies, render, websockets
+from apiserver.rest import bodies, compression, render, websockets
 from apiserver.rest.dispatch import Watches
 from apiserver.rest.frames import Framer
 from apiserver.rest.watch import Watcher
@@ -48,6 +48,8 @@ OK = 200
 CREATED = 201
 ACCEPTED = 202
 """A DELETE of these returns the removed object, and of all others a Status (`ReturnDeletedObject`)."""
+UNSAFE_VERB = "unsafe-delete-ignore-read-errors"
+UNSAFE_ANNOTATION = "apiserver.k8s.io/unsafe-delete-ignore-read-error"
 
 
 class Verbs:
@@ -85,15 +87,18 @@ class Verbs:
         """Start a stream of changes, as the response's body or over a WebSocket."""
         media_type, include = _negotiate_response(request, kind)
         websocket = websockets.wanted(request)
+        selection = options.list_options(request.info)
+        push = None if websocket else request.extensions.get("hardway.push")
+        is_compressed = not websocket and compression.is_wanted_for_watch(request, selection)
         watcher = Watcher(
             kind,
             request.info.namespace,
-            options.list_options(request.info),
+            selection,
             Framer(kind, media_type, include),
             reader=self.registry.reader,
             cacher=self.registry.cacher,
             watches=self.watches,
-            push=None if websocket else request.extensions.get("hardway.push"),
+            push=compression.compressing(push) if push and is_compressed else push,
             free_seat=request.free_seat,
         )
         content_type = protobuf.WATCH_MEDIA_TYPE if media_type.protobuf else JSON
@@ -101,7 +106,7 @@ class Verbs:
         # The upgrade comes last: after it, an error could no longer be an HTTP status.
         if websocket:
             return await websocket.watch(stream)
-        return stream
+        return compression.compressed(stream) if is_compressed else stream
 
     async def create(self, request: Request, kind: Kind) -> AnyResponse:
         media_type, include = _negotiate_response(request, kind)
@@ -177,6 +182,8 @@ class Verbs:
         """Remove the object, or begin its deletion. One that still exists is returned, with its mark."""
         media_type, include = _negotiate_response(request, kind)
         call = await self._make_deletion_call(request, kind, "delete")
+        if call.options.is_unsafe:
+            return render.respond(await self._delete_corrupt(request, call), media_type)
         obj, is_gone = await self.registry.delete(call, call.options)
         if is_gone and not kind.returns_deleted:
             return render.respond(_make_success_status(kind, obj), media_type)
@@ -184,9 +191,24 @@ class Verbs:
         status = ACCEPTED if call.options.cascades and not is_gone else OK
         return await render.object_response(kind, obj, media_type, include, status)
 
+    async def _delete_corrupt(self, request: Request, call: Call) -> Object:
+        """Remove an object that cannot be read (KEP-3926). Admission and finalizers cannot prevent that."""
+        request.annotations[UNSAFE_ANNOTATION] = ""
+        try:
+            request.authorize(replace(request.info, verb=UNSAFE_VERB))
+        except StatusError as error:
+            why = f'not permitted to do "{UNSAFE_VERB}", reason: {error.message}'
+            raise errors.forbidden(call.kind.group, call.kind.resource, call.name, why) from error
+        await self.registry.storage.delete_corrupt(call)
+        return _success({"name": call.name, "kind": call.kind.kind}) | {"code": OK}
+
     async def deletecollection(self, request: Request, kind: Kind) -> AnyResponse:
         media_type, include = _negotiate_response(request, kind)
         call = await self._make_deletion_call(request, kind, "deletecollection")
+        if call.options.is_unsafe:
+            why = "is not allowed with DELETECOLLECTION, try again after removing the option"
+            cause = field.invalid(options.UNSAFE_DELETION, True, why)
+            raise errors.invalid("meta.k8s.io", "DeleteOptions", "", [cause])
         selection = options.list_options(request.info)
         listing = await self.registry.delete_collection(call, selection, call.options)
         return await render.listing_response(kind, listing, media_type, include, pretty=request.wants_pretty)
@@ -258,7 +280,10 @@ def _make_success_status(kind: Kind, deleted: Object) -> Object:
     fields: ObjectMeta = deleted["metadata"]
     # Despite its name, `kind` holds the resource here, as upstream.
     details = {"name": fields["name"], "group": kind.group, "kind": kind.resource, "uid": fields.get("uid")}
-    details = {name: value for name, value in details.items() if value}
+    return _success({name: value for name, value in details.items() if value})
+
+
+def _success(details: Object) -> Object:
     return {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "details": details}
 
 

@@ -152,7 +152,7 @@ class Watcher:
             if len(buffer) >= PIECE:
                 yield bytes(buffer)
                 buffer.clear()
-        if self._options.send_initial_events and self._options.bookmarks:
+        if self._options.is_watch_list:
             buffer += self._encode_bookmark(self._start_revision, ends_initial_objects=True)
         if buffer:
             yield bytes(buffer)

@@ -13,7 +13,9 @@ from __future__ import annotations
 import logging
 from functools import lru_cache
 
+from apimachinery.errors import StatusError
 from apimachinery.objects import Object
+from apimachinery.protobuf.envelope import UnknownKind
 from apimachinery.schema.decode import decode, definition_of
 from apimachinery.scheme import Kind
 from apiserver.storage import codec, upstream
@@ -61,6 +63,17 @@ async def decode_converted(kind: Kind, value: bytes, revision: int) -> Object:
     stored = decode_before_conversion(kind, value, revision)
     (obj,) = await kind.converter.convert([stored], kind.api_version)
     return kind.from_storage(obj) if kind.from_storage else obj
+
+
+async def is_corrupt(kind: Kind, stored: Stored) -> bool:
+    """True if an item of a list cannot be decrypted or decoded. As upstream, a failed conversion counts."""
+    if stored.fault:
+        return True
+    try:
+        make_entry(kind, "", await decode_converted(kind, stored.value, stored.revision), stored.revision)
+    except (StatusError, UnknownKind, *MALFORMED):
+        return True
+    return False
 
 
 async def encode_converted(kind: Kind, obj: Object) -> bytes:

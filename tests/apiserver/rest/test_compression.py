@@ -53,6 +53,36 @@ def test_which_responses_are_compressed(version: str) -> None:
     run(test)
 
 
+STREAMING = "sendInitialEvents=true&resourceVersionMatch=NotOlderThan"
+
+
+@pytest.mark.parametrize(
+    ("version", "query", "flags", "compressed"),
+    [
+        ("1.1", f"{STREAMING}&allowWatchBookmarks=true", [], True),
+        ("2", f"{STREAMING}&allowWatchBookmarks=true", [], True),
+        ("2", "allowWatchBookmarks=true", [], True),
+        ("2", STREAMING, [], False),
+        ("2", f"{STREAMING}&allowWatchBookmarks=true", ["--emulated-version=1.36"], False),
+    ],
+)
+def test_a_watch_that_replaces_a_list(version: str, query: str, flags: list[str], compressed: bool) -> None:
+    async def test(api: Harness) -> None:
+        await api.ok("POST", CONFIG_MAPS, config_map("first"))
+        async with (
+            client_of(api.server.app, version) as client,
+            client.stream("GET", f"{CONFIG_MAPS}?watch=1&{query}") as response,
+        ):
+            assert response.headers.get("content-encoding") == ("gzip" if compressed else None)
+            chunks = response.aiter_raw()
+            for name, following in (("first", "second"), ("second", "third")):
+                chunk = await anext(chunks)  # each is whole, so its client need not wait for the next
+                assert f'"name":"{name}"'.encode() in (gzip.decompress(chunk) if compressed else chunk)
+                await api.ok("POST", CONFIG_MAPS, config_map(following))
+
+    run(test, *flags)
+
+
 @pytest.mark.parametrize(
     ("sizes", "headers", "compressed"),
     [

@@ -137,9 +137,8 @@ def test_objects_and_lists(path: str) -> None:
 @pytest.mark.parametrize("path", SOURCES)
 def test_watches_and_streaming_lists(path: str) -> None:
     async def watched(api: Harness, case: Case, query: str) -> list[tuple[str, str]]:
-        response = await api.call(
-            "GET", f"{path}?watch=1&allowWatchBookmarks=1{query}", headers=case.accept()
-        )
+        headers = case.accept() | {"accept-encoding": "identity"}  # httpx reads only one gzip member
+        response = await api.call("GET", f"{path}?watch=1&allowWatchBookmarks=1{query}", headers=headers)
         found = []
         for at, (event_type, obj) in enumerate(frames(response, case)):
             if event_type == "ERROR":

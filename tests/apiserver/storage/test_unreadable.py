@@ -27,6 +27,8 @@ from tests.etcdlite.server import members
 pytestmark = pytest.mark.medium
 
 SECRETS = "/api/v1/namespaces/default/secrets"
+OLD = f"{SECRETS}/old"
+UNSAFE = {"ignoreStoreReadErrorWithClusterBreakingPotential": True}
 
 
 def store_with(client: EtcdClient, file: Path, *names: str) -> EtcdStore:
@@ -44,9 +46,9 @@ async def only_the_secret_fails(api: Harness) -> None:
     for path in (CONFIG_MAPS, f"{SECRETS}/new", f"{named}new", "/api/v1/namespaces/kube-system/secrets"):
         await api.ok("GET", path)
     exact = f"{SECRETS}?resourceVersionMatch=Exact&resourceVersion={api.server.cacher.revision}"
-    reads = (f"{SECRETS}/old", SECRETS, "/api/v1/secrets", f"{named}old", f"{SECRETS}?watch=1", exact)
-    for method, path in [*(("GET", each) for each in reads), ("DELETE", f"{SECRETS}/old")]:
-        status = await api.fails(500, "InternalError", method, path)
+    lists = (SECRETS, "/api/v1/secrets", f"{named}old", f"{SECRETS}?watch=1", exact)
+    for method, path in [*(("GET", each) for each in (OLD, *lists)), ("DELETE", OLD)]:
+        status = await api.fails(500, "InternalError" if path == OLD else "StorageReadError", method, path)
         assert "/registry/secrets/default/old: no configured key matches" in status["message"]
     assert (await api.call("GET", "/readyz")).text == "ok"
     warning = "[!]storage-readable warning: stored objects cannot be decrypted or decoded: 1 of secrets\n"
@@ -99,6 +101,67 @@ def test_a_webhook_that_cannot_be_read_is_not_passed_by() -> None:
         await api.ok("GET", CONFIG_MAPS)
         status = await api.fails(500, "InternalError", "POST", CONFIG_MAPS, config_map("a"))
         assert f"{kind.storage_prefix}/guard" in status["message"]
+        await api.ok("DELETE", f"/apis/{kind.api_version}/{kind.resource}/guard", UNSAFE)
+        await api.ok("POST", CONFIG_MAPS, config_map("a"))
+
+    run(test)
+
+
+def test_only_a_corrupt_object_is_deleted_unsafely_and_only_with_the_verb(tmp_path: Path) -> None:
+    path, rbac = f"{CONFIG_MAPS}/a", "/apis/rbac.authorization.k8s.io/v1/namespaces/default"
+
+    async def grant(api: Harness, verb: str) -> None:
+        rule = {"apiGroups": [""], "resources": ["configmaps"], "verbs": [verb]}
+        await api.ok("POST", f"{rbac}/roles", {"metadata": {"name": verb}, "rules": [rule]})
+        bound = {"roleRef": {"kind": "Role", "name": verb}, "subjects": [{"kind": "User", "name": "ann"}]}
+        await api.ok("POST", f"{rbac}/rolebindings", {"metadata": {"name": verb}, **bound})
+
+    async def test(api: Harness) -> None:
+        await api.ok("POST", CONFIG_MAPS, config_map("a-longer-name"))
+        await api.fails(404, "NotFound", "DELETE", path, UNSAFE)
+        made = await api.ok("POST", CONFIG_MAPS, {"metadata": {"name": "a", "finalizers": ["a.test/b"]}})
+        version = made["metadata"]["resourceVersion"]
+        await api.fails(409, "Conflict", "DELETE", path, UNSAFE)
+        await api.store.update(f"{PREFIX}configmaps/default/a", b"?", int(version))
+        await api.fails(422, "Invalid", "DELETE", CONFIG_MAPS, UNSAFE)
+        await api.fails(422, "Invalid", "DELETE", path, UNSAFE | {"gracePeriodSeconds": 0})
+        await grant(api, "delete")
+        await api.fails(403, "Forbidden", "DELETE", path, UNSAFE, user="ann")
+        await grant(api, "unsafe-delete-ignore-read-errors")
+        await api.ok("DELETE", path, UNSAFE | {"dryRun": ["All"]}, user="ann")
+        await api.fails(500, "InternalError", "GET", path)
+        await api.ok("DELETE", f"{path}?{next(iter(UNSAFE))}=true", user="ann")
+        await api.fails(404, "NotFound", "GET", path)
+        resumed = await api.ok("GET", f"{CONFIG_MAPS}?watch=1&timeoutSeconds=1&resourceVersion={version}")
+        assert (resumed["type"], resumed["object"]["metadata"]["name"]) == ("DELETED", "a")
+
+    run(test, f"--audit-log-path={tmp_path}/audit")
+    events = map(orjson.loads, (tmp_path / "audit").read_bytes().splitlines())
+    marked = [
+        each
+        for each in events
+        if "unsafe-delete-ignore-read-error" in str(each.get("annotations", {}).keys())
+    ]
+    assert [each["responseStatus"]["code"] for each in marked] == [404, 409, 403, 200, 200]
+
+
+def test_an_emulated_version_without_the_gate_ignores_the_option() -> None:
+    async def test(api: Harness) -> None:
+        await api.store.create(f"{PREFIX}configmaps/default/a", b"?")
+        await api.fails(500, "InternalError", "GET", CONFIG_MAPS)
+        await api.fails(500, "InternalError", "DELETE", f"{CONFIG_MAPS}/a", UNSAFE)
+
+    run(test, "--emulated-version=1.36")
+
+
+@pytest.mark.parametrize(("count", "causes"), [(2, 2), (101, 101), (150, 101)])
+def test_a_list_names_the_first_corrupt_keys(count: int, causes: int) -> None:
+    async def test(api: Harness) -> None:
+        keys = [f"{PREFIX}configmaps/default/{number:03}" for number in range(count)]
+        for key in keys:
+            await api.store.create(key, b"?")
+        found = (await api.fails(500, "StorageReadError", "GET", CONFIG_MAPS))["details"]["causes"]
+        assert len(found) == causes and [cause["field"] for cause in found[:100]] == keys[:100]
 
     run(test)
 
