@@ -2,18 +2,20 @@
 
 Each side has three etcd members and one apiserver with mutual TLS and the same flags, 5,000 pods and 1,000
 custom objects. A measure goes from one side to the other `BENCH_CYCLES` times (5). The table has medians, and
-the ratios of neighbouring turns. Above 1, Hardway is better. With words, only rows that contain one of them
-are measured. Both sides do the same work (`bench/harness/equalwork.py`). With `--beside REVISION`, that
-revision of Hardway takes the place of the real daemons.
+the ratios of neighbouring turns. Above 1, Hardway is better. The last line has the median and the lowest of
+the speed ratios. With words, only rows that contain one of them are measured. Both sides do the same work
+(`bench/harness/equalwork.py`). With `--beside REVISION`, that revision of Hardway takes the place of the real
+daemons.
 
-`make programs` fetches etcd, kube-apiserver and Go. Rows that begin with "Go" are client-go with protobuf
-and HTTP/2 (`bench/goclient`). The others are JSON over HTTP/1.1, or gRPC.
+`make programs` fetches etcd, kube-apiserver and Go, and those on the PATH are preferred. Rows that begin with
+"Go" are client-go with protobuf and HTTP/2 (`bench/goclient`). The others are JSON over HTTP/1.1, or gRPC.
 """
 
 from __future__ import annotations
 
 import argparse
 import contextlib
+import platform
 import shutil
 import statistics
 import subprocess
@@ -32,6 +34,7 @@ from bench.cluster.running import python_of
 from bench.etcd import turns
 from bench.etcd.members import Cluster, three_members
 from bench.harness import equalwork, plane
+from componentbase.version import VERSION
 from deploy import ROOT
 from kubeclient.rest import ConnectionFailed, StatusError
 
@@ -88,19 +91,34 @@ class Row:
     unit: str
     pairs: Sequence[Sequence[float]]
 
+    @property
+    def ratios(self) -> list[float]:
+        return [ours / other if self.unit == RATE else other / ours for other, ours in self.pairs]
+
     def text(self) -> str:
         """A row of a table in Markdown."""
-        ratios = [ours / other if self.unit == RATE else other / ours for other, ours in self.pairs]
+        ratios = self.ratios
         medians = (statistics.median(side) for side in zip(*self.pairs, strict=True))
         cells = [f"{value:,.{1 if value < 20 else 0}f} {self.unit}" for value in medians]
         spread = f" ({min(ratios):.2f} to {max(ratios):.2f})" if len(ratios) > 1 else ""
         return f"| {self.name} | {' | '.join(cells)} | {statistics.median(ratios):.2f}{spread} |"
 
 
-async def _compare[T](
-    name: str, unit: str, sides: Sequence[T], turn: Callable[[T], Awaitable[float]]
-) -> None:
-    """Print a row. If a turn fails, the row names its side, and the other rows are still measured."""
+def summary(rows: Sequence[Row]) -> str:
+    """The median and the lowest of the rows' ratios. It counts the rows that have failed."""
+    ratios = {row.name: statistics.median(row.ratios) for row in rows if row.pairs}
+    failed = f" Rows that failed, and do not count: {len(rows) - len(ratios)}." * (len(ratios) < len(rows))
+    if not ratios:
+        return failed.strip()
+    lowest = min(ratios, key=ratios.__getitem__)
+    return (
+        f"The median of {len(ratios)} speed ratios is {statistics.median(ratios.values()):.2f}."
+        f" The lowest is {ratios[lowest]:.2f} ({lowest}).{failed}"
+    )
+
+
+async def _compare[T](name: str, unit: str, sides: Sequence[T], turn: Callable[[T], Awaitable[float]]) -> Row:
+    """Measure and print a row. If a turn fails, the row names its side, and has no results."""
     pairs = [[0.0, 0.0] for _ in range(turns.CYCLES)]
     for cycle, pair in enumerate(pairs):
         for index in (0, 1) if cycle % 2 else (1, 0):
@@ -108,19 +126,22 @@ async def _compare[T](
                 pair[index] = await turn(sides[index])
             except (TimeoutError, subprocess.CalledProcessError, StatusError, ConnectionFailed) as error:
                 print(f"| {name} | | | failed on {SIDES[index]}: {error!r} |", flush=True)
-                return
-    print(Row(name, unit, pairs).text(), flush=True)
+                return Row(name, unit, [])
+    row = Row(name, unit, pairs)
+    print(row.text(), flush=True)
+    return row
 
 
-async def _go_rows(program: Path, planes: Sequence[plane.Plane], names: Sequence[str]) -> None:
-    for name in names:
+async def _go_rows(program: Path, planes: Sequence[plane.Plane], names: Sequence[str]) -> list[Row]:
+    async def row(name: str) -> Row:
         unit, *measure = GO[name]
-        await _compare(
-            name, unit, planes, lambda side, measure=measure: goclient.run(program, side, *measure)
-        )
+        return await _compare(name, unit, planes, lambda side: goclient.run(program, side, *measure))
+
+    return [await row(name) for name in names]
 
 
-async def _json_rows(planes: Sequence[plane.Plane], names: Sequence[str]) -> None:
+async def _json_rows(planes: Sequence[plane.Plane], names: Sequence[str]) -> list[Row]:
+    rows = []
     async with contextlib.AsyncExitStack() as stack:
         sides = [apiturns.Side(each, await stack.enter_async_context(caller(each))) for each in planes]
         for side in sides:
@@ -133,10 +154,12 @@ async def _json_rows(planes: Sequence[plane.Plane], names: Sequence[str]) -> Non
                 rate = side.rates[measure][-1]
                 return 1000 / rate if unit == TIME else rate * max(apiturns.MEASURES[measure][2], 1)
 
-            await _compare(name, unit, sides, turn)
+            rows.append(await _compare(name, unit, sides, turn))
+    return rows
 
 
-async def _etcd_rows(sides: Sequence[turns.Side], names: Sequence[str]) -> None:
+async def _etcd_rows(sides: Sequence[turns.Side], names: Sequence[str]) -> list[Row]:
+    rows = []
     for side in sides:
         await side.connect(64)
     for name in names:
@@ -146,7 +169,8 @@ async def _etcd_rows(sides: Sequence[turns.Side], names: Sequence[str]) -> None:
             await side.turn(measure)
             return side.rates[measure.name][-1]
 
-        await _compare(name, RATE, sides, turn)
+        rows.append(await _compare(name, RATE, sides, turn))
+    return rows
 
 
 def _memory(when: str, planes: Sequence[plane.Plane]) -> None:
@@ -169,17 +193,25 @@ def _members(tree: Path | None) -> AbstractContextManager[Cluster]:
     return three_members("etcdlite", tree, python_of(tree), equalwork.ETCDLITE_FLAGS)
 
 
-def _api_rows(tree: Path | None, go_names: Sequence[str], json_names: Sequence[str]) -> None:
+def _api_rows(tree: Path | None, go_names: Sequence[str], json_names: Sequence[str]) -> list[Row]:
     program = goclient.build()
     with _plane(tree) as other, _plane(ROOT) as ours:
         _memory("idle", (other, ours))
         for side in (other, ours):
             uvloop.run(goclient.run(program, side, "prepare", PODS))
-        if json_names:
-            uvloop.run(_json_rows((other, ours), json_names))
+        rows = uvloop.run(_json_rows((other, ours), json_names)) if json_names else []
         # Large CRDs come last, since an apiserver goes on working on their OpenAPI afterwards.
-        uvloop.run(_go_rows(program, (other, ours), go_names))
+        rows += uvloop.run(_go_rows(program, (other, ours), go_names))
         _memory("at the end", (other, ours))
+    return rows
+
+
+def _print_versions(revision: str | None) -> None:
+    for name, argument in PROGRAMS.items():
+        if name == "go" or not revision:
+            version = subprocess.check_output([name, argument], text=True).splitlines()[0]
+            print(f"{name}: {version}")
+    print(f"Hardway: {VERSION} on Python {platform.python_version()}")
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -201,13 +233,12 @@ def main(arguments: Sequence[str]) -> int:
     if lacking := [name for name in PROGRAMS if shutil.which(name) is None]:
         print(f"bench real: not on the PATH: {', '.join(lacking)} (run `make programs`)", file=sys.stderr)
         return 1
-    for command in PROGRAMS.items():
-        print(subprocess.check_output(command, text=True).splitlines()[0])
+    _print_versions(revision)
     print(f"\n| measure | {revision or 'real'} | Hardway | ratio (range) |\n| --- | ---: | ---: | ---: |")
     with turns.source(revision) if revision else contextlib.nullcontext() as tree:
-        if chosen[0] or chosen[1]:
-            _api_rows(tree, chosen[0], chosen[1])
+        rows = _api_rows(tree, chosen[0], chosen[1]) if chosen[0] or chosen[1] else []
         if chosen[2]:
             with _members(tree) as other, _members(ROOT) as ours:
-                uvloop.run(_etcd_rows([turns.Side(other), turns.Side(ours)], chosen[2]))
+                rows += uvloop.run(_etcd_rows([turns.Side(other), turns.Side(ours)], chosen[2]))
+    print(f"\n{summary(rows)}")
     return 0
