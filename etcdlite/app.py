@@ -22,11 +22,12 @@ from etcdlite.consensus.errors import ConfigurationError, Removed
 from etcdlite.consensus.membership import check_own_urls, parse_cluster
 from etcdlite.mvcc.errors import DatabaseDamaged
 from etcdlite.server import compactor, garbage, ports, traces
-from etcdlite.server.context import CLUSTER_VERSION, SERVER_VERSION, Settings
+from etcdlite.server.context import Settings
 from etcdlite.server.ports import ListenConfig
 from etcdlite.server.server import EtcdServer
 from etcdlite.server.statemachine import NewerEntry
 from etcdlite.snapshot import datadir, waldir
+from etcdlite.version import API_VERSION, SERVER_VERSION
 from etcdlite.wal.records import WalCorrupt
 
 _SETTINGS = Settings()
@@ -41,7 +42,7 @@ def declare_flags() -> flags.Flags:
         "An etcdlite member: etcd v3 over Raft.",
         env_prefix="ETCD_",
         go_flag=True,
-        version=f"etcd Version: {SERVER_VERSION}\nAPI version: {CLUSTER_VERSION.rpartition('.')[0]}",
+        version=f"etcd Version: {SERVER_VERSION}\nAPI version: {API_VERSION}",
     )
     known.string("config-file", "", "A YAML file with flags. It replaces all other flags and variables.")
     known.string("name", defaults.NAME, "Human-readable name for this member.")
@@ -235,6 +236,8 @@ def _consensus_config(
 
 
 def _settings(given: flags.Values) -> Settings:
+    gates = {"InitialCorruptCheck": _either(given, "initial-corrupt-check")}
+    gates |= otherflags.gates(given.feature_gates)
     return Settings(
         max_request_bytes=given.max_request_bytes,
         max_txn_ops=given.max_txn_ops,
@@ -252,9 +255,8 @@ def _settings(given: flags.Values) -> Settings:
         follower_rest=given.follower_rest,
         cluster_token=given.initial_cluster_token,
         corrupt_check_time=_either(given, "corrupt-check-time"),
-        initial_corrupt_check=otherflags.gates(given.feature_gates).get(
-            "InitialCorruptCheck", _either(given, "initial-corrupt-check")
-        ),
+        initial_corrupt_check=gates["InitialCorruptCheck"],
+        feature_gates=gates,
     )
 
 

@@ -36,6 +36,7 @@ _SECTIONS: Final = {
         "allowed-hostname": "peer-cert-allowed-hostname",
         "skip-client-san-verification": "peer-skip-client-san-verification",
     },
+    "discovery-config": {"token": "discovery-token"},  # so that it is refused, and not ignored
     "socket-options": {"reuse-port": "socket-reuse-port", "reuse-address": "socket-reuse-address"},
 }
 

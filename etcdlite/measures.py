@@ -7,7 +7,7 @@ each time. None is needed here: only one thread at a time changes each of them.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final
@@ -40,7 +40,20 @@ class Peer:
     round_trips: Durations = field(default_factory=lambda: _doubling(0.0001, 16))
 
 
+@dataclass(slots=True)
+class Check:
+    """The outcomes of one check of /livez or /readyz."""
+
+    passed: bool = False  # the last time
+    counts: Counter[str] = field(default_factory=Counter)  # by status
+
+    def add(self, *, passed: bool) -> None:
+        self.passed = passed
+        self.counts["success" if passed else "error"] += 1
+
+
 WAL_SYNCS: Final = _doubling(0.001, 14)
 BACKEND_COMMITS: Final = _doubling(0.001, 14)
 PEERS: Final[defaultdict[int, Peer]] = defaultdict(Peer)  # by member id
 HEALTH_CHECKS: Final = {"success": 0, "failures": 0}
+PROBE_CHECKS: Final[defaultdict[tuple[str, str], Check]] = defaultdict(Check)  # by probe and name

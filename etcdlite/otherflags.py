@@ -1,22 +1,34 @@
-"""The feature gates of etcd 3.6, and the flags of etcd 3.4 to 3.6 that do not work here.
+"""The feature gates of etcd 3.7, and the flags of etcd 3.4 to 3.7 that do not work here.
 
 `componentbase.flags` describes the tables.
 """
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from componentbase import commonflags
 from componentbase import gates as feature_gates
 from componentbase.flags import Flags
 
-# These gates can only have their defaults.
-_FIXED_GATES = {
-    "CompactHashCheck": False,
-    "LeaseCheckpoint": False,
-    "LeaseCheckpointPersist": False,
-    "SetMemberLocalAddr": False,
-    "StopGRPCServiceOnDefrag": False,
-    "TxnModeWriteWithSharedBuffer": True,
+
+class Gate(NamedTuple):
+    default: bool
+    stage: str
+    is_fixed: bool = True  # it can only have its default
+
+
+GATES = {
+    "CompactHashCheck": Gate(False, "ALPHA"),
+    "InitialCorruptCheck": Gate(False, "ALPHA", is_fixed=False),
+    "LeaseCheckpoint": Gate(False, "ALPHA"),
+    "LeaseCheckpointPersist": Gate(False, "ALPHA"),
+    "PriorityRequest": Gate(False, "ALPHA"),
+    "SetMemberLocalAddr": Gate(False, "ALPHA"),
+    "StopGRPCServiceOnDefrag": Gate(False, "ALPHA"),
+    # These choose between two ways of etcd's own code, so both values hold here.
+    "FastLeaseKeepAlive": Gate(True, "BETA", is_fixed=False),
+    "TxnModeWriteWithSharedBuffer": Gate(True, "BETA", is_fixed=False),
 }
 
 
@@ -24,15 +36,15 @@ def gates(items: list[str]) -> dict[str, bool]:
     """The values of `--feature-gates`. Raises ValueError."""
     given = feature_gates.parse(items)
     for name, state in given.items():
-        if name != "InitialCorruptCheck" and name not in _FIXED_GATES:
+        if name not in GATES:
             raise ValueError(f"unrecognized feature gate: {name}")
-        if state is not _FIXED_GATES.get(name, bool(state)):
+        if state is not (GATES[name].default if GATES[name].is_fixed else bool(state)):
             raise ValueError(f"{name} cannot be set to {str(state).lower() or 'nothing'}")
     return {name: bool(state) for name, state in given.items()}
 
 
 def declare(flags: Flags) -> None:
-    flags.strings("feature-gates", [], "Only InitialCorruptCheck can be changed.", check=gates)
+    flags.strings("feature-gates", [], "Only InitialCorruptCheck has an effect.", check=gates)
     _ignored(flags)
     _refused(flags)
 
@@ -78,5 +90,6 @@ def _refused(flags: Flags) -> None:
         discovery-token= experimental-compact-hash-check-enabled=false
         experimental-enable-lease-checkpoint=false experimental-enable-lease-checkpoint-persist=false
         experimental-enable-v2v3= experimental-stop-grpc-service-on-defrag=false proxy=off
-        socket-reuse-address=false socket-reuse-port=false v2-deprecation=not-yet"""
+        socket-reuse-address=false socket-reuse-port=false
+        v2-deprecation=write-only|not-yet|write-only-skip-check"""
     )

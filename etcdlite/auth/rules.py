@@ -27,6 +27,7 @@ class Rule(enum.Enum):
 
 RULES: Final[Mapping[str, Rule]] = {
     "KV/Range": Rule.KEYS,
+    "KV/RangeStream": Rule.KEYS,
     "KV/Put": Rule.KEYS,
     "KV/DeleteRange": Rule.KEYS,
     "KV/Txn": Rule.KEYS,
@@ -52,7 +53,7 @@ RULES: Final[Mapping[str, Rule]] = {
     "Maintenance/Downgrade": Rule.ROOT,
     "Auth/AuthEnable": Rule.ROOT,
     "Auth/AuthDisable": Rule.ROOT,
-    "Auth/AuthStatus": Rule.ROOT,
+    "Auth/AuthStatus": Rule.NOTHING,
     "Auth/Authenticate": Rule.NOTHING,
     "Auth/UserAdd": Rule.ROOT,
     "Auth/UserGet": Rule.LOGIN,  # only root sees other users

@@ -7,7 +7,7 @@ started. If its response is lost, OutcomeUnknown is raised.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Protocol, Self
@@ -103,6 +103,31 @@ class EtcdClient:
             **options,
         )
         return await self._read("KV/Range", request, rpc.RangeResponse, timeout)
+
+    async def range_stream(
+        self, key: bytes, range_end: bytes, *, revision: int = 0
+    ) -> AsyncGenerator[rpc.RangeResponse]:
+        """Read keys in order, in chunks. Only the last chunk has the header and the count.
+
+        The client's timeout applies to each chunk. A stream that fails is not repeated, because its caller
+        has consumed a part of it. An etcd before 3.7 raises RequestFailed.
+        """
+        request = rpc.RangeRequest(key=key, range_end=range_end, revision=revision)
+        endpoint = self._members().current()
+        try:
+            call = await endpoint.stream("/etcdserverpb.KV/RangeStream")
+            try:
+                await call.write(request.SerializeToString())
+                call.done_writing()
+                while (reply := await asyncio.wait_for(call.read(), self._timeout)) is not None:
+                    yield rpc.RangeStreamResponse.FromString(reply).range_response
+            finally:
+                call.cancel()
+        except RpcError as error:
+            _, reason = _classify(error)
+            raise Unavailable(f"{endpoint.url}: {reason}") from None
+        except TimeoutError:
+            raise TimedOut(f"{endpoint.url}: no response in time") from None
 
     async def put(
         self, key: bytes, value: bytes, *, lease: int = 0, prev_kv: bool = False, timeout: float | None = None

@@ -7,9 +7,9 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from etcdlite.server.context import SERVER_VERSION
 from etcdlite.tools import commands, options
 from etcdlite.tools.restore import Layout
+from etcdlite.version import API_VERSION, SERVER_VERSION
 
 _USAGE = """etcdutl snapshot restore FILE [--data-dir DIR] [flags]
        etcdutl snapshot status FILE [-w table]
@@ -20,6 +20,7 @@ def main(argv: Sequence[str]) -> int:
     """Run one command. Returns the exit status."""
     parser = argparse.ArgumentParser(prog="etcdutl", usage=_USAGE, allow_abbrev=False)
     parser.add_argument("words", nargs="*", help=argparse.SUPPRESS)
+    parser.add_argument("--timeout", help=argparse.SUPPRESS)  # of a lock that we do not need
     options.declare_restore(parser)
     options.declare_status(parser)
     given, unknown = parser.parse_known_intermixed_args(argv)
@@ -42,7 +43,7 @@ def _run(parser: argparse.ArgumentParser, given: argparse.Namespace) -> int:
         case ["snapshot", "save", *_]:
             return _fail("etcdutl works on files: `etcdctl snapshot save` asks a member")
         case ["version"]:
-            print(f"etcdutl version: {SERVER_VERSION}\nAPI version: {SERVER_VERSION.rpartition('.')[0]}")
+            print(f"etcdutl version: {SERVER_VERSION}\nAPI version: {API_VERSION}")
         case [] | ["snapshot"] | ["help", *_]:
             parser.print_help()
         case words:

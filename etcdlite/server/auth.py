@@ -54,7 +54,6 @@ class Auth:
     async def status(self, request: rpc.AuthStatusRequest) -> bytes:
         """The state of authentication, and the revision of users and roles."""
         await self._requests.confirm()
-        self._auth.check_admin(self._member.caller())
         header = self._member.response_header()
         return rpc.AuthStatusResponse(
             header=header, enabled=self._auth.enabled, authRevision=self._auth.revision

@@ -18,9 +18,10 @@ from etcdlite.consensus.membership import ChangeKind, MemberChange
 from etcdlite.pb import internal_pb2
 from etcdlite.pb import rpc_pb2 as rpc
 from etcdlite.server import errors, validate
-from etcdlite.server.context import SERVER_VERSION, Member
+from etcdlite.server.context import Member
 from etcdlite.server.corrupt import hash_data
 from etcdlite.snapshot import file as snapshot_file
+from etcdlite.version import CLUSTER_VERSION, SERVER_VERSION
 
 log = logging.getLogger(__name__)
 
@@ -189,6 +190,8 @@ class Maintenance:
         return rpc.StatusResponse(
             header=self._member.response_header(),
             version=SERVER_VERSION,
+            storageVersion=CLUSTER_VERSION,
+            downgradeInfo=rpc.DowngradeInfo(enabled=False),
             dbSize=self._state_machine.backend.size(),
             dbSizeInUse=self._state_machine.backend.size_in_use(),
             dbSizeQuota=self._member.settings.quota_backend_bytes,
@@ -244,7 +247,7 @@ class Maintenance:
                         header=self._member.response_header(),
                         remaining_bytes=remaining,
                         blob=blob,
-                        version=SERVER_VERSION,
+                        version=CLUSTER_VERSION,
                     ).SerializeToString()
 
     def _warn_of_scrypt(self) -> None:

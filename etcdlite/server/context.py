@@ -18,11 +18,6 @@ from etcdlite.server.requests import Requests
 from etcdlite.server.resting import RestTracker
 from etcdlite.server.statemachine import EtcdStateMachine
 
-# Clients expect the behaviour of this version: from 3.5.8 on, kube-apiserver sends progress requests, which
-# must be sent in order with the events.
-SERVER_VERSION = "3.5.24"  # the oldest that kubeadm accepts as an external etcd
-CLUSTER_VERSION = "3.5.0"
-
 _HEADER = 1
 _REQUEST_TIMEOUT = defaults.request_timeout(defaults.ELECTION_TIMEOUT)
 
@@ -48,6 +43,7 @@ class Settings:
     cluster_token: str = defaults.CLUSTER_TOKEN
     corrupt_check_time: float = 0.0  # between two comparisons of data with the other members; 0: never
     initial_corrupt_check: bool = False  # compare before serving
+    feature_gates: dict[str, bool] = field(default_factory=dict)  # those that flags have set
 
 
 @dataclass(frozen=True, slots=True)

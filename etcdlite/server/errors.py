@@ -31,6 +31,14 @@ class InvalidSortOption(StoreError):
     text = "etcdserver: invalid sort option"
 
 
+class StreamWithOrder(StoreError):
+    text = "RangeStream does not support custom sort orders"
+
+
+class StreamWithFilters(StoreError):
+    text = "RangeStream does not support revision filters"
+
+
 class TooManyOps(StoreError):
     text = "etcdserver: too many operations in txn request"
 
@@ -171,6 +179,8 @@ WIRE: Final[dict[type[StoreError], Code]] = {
     ValueProvided: Code.INVALID_ARGUMENT,
     LeaseProvided: Code.INVALID_ARGUMENT,
     InvalidSortOption: Code.INVALID_ARGUMENT,
+    StreamWithOrder: Code.UNIMPLEMENTED,
+    StreamWithFilters: Code.UNIMPLEMENTED,
     TooManyOps: Code.INVALID_ARGUMENT,
     DuplicateKey: Code.INVALID_ARGUMENT,
     RequestTooLarge: Code.INVALID_ARGUMENT,
@@ -192,7 +202,7 @@ WIRE: Final[dict[type[StoreError], Code]] = {
     TooManyLearners: Code.FAILED_PRECONDITION,
     Unhealthy: Code.UNAVAILABLE,
     NotEnoughStartedMembers: Code.FAILED_PRECONDITION,
-    NotSupportedForLearner: Code.UNAVAILABLE,  # clients of 3.5 try the next endpoint for this code only
+    NotSupportedForLearner: Code.FAILED_PRECONDITION,
     MissingLeaderKey: Code.UNKNOWN,
     NotElected: Code.UNKNOWN,
     NoElectionLeader: Code.UNKNOWN,

@@ -1,4 +1,4 @@
-"""etcd's JSON gateway: every method of the v3 API as `POST /v3/...` over HTTP/1.1.
+"""etcd's JSON gateway: every method of the v3 API but RangeStream, as `POST /v3/...` over HTTP/1.1.
 
 The body of a request is the method's message in protobuf's JSON mapping: bytes are base64, 64-bit numbers are
 strings. Responses use the names of the .proto files and leave out zero values. A streaming response has one
@@ -7,6 +7,8 @@ object per line, `{"result": ...}`. A method that reads a stream takes objects o
 The paths are those of etcd's api/etcdserverpb/rpc.proto (`google.api.http`), the status codes
 those of grpc-gateway. As in etcd, a client certificate does not authenticate a user here; a
 token in `Authorization` does.
+
+An error has `code` and `message`. It also has the fields of etcd 3.5, which Patroni reads.
 """
 
 from __future__ import annotations
@@ -99,7 +101,7 @@ PATHS: Final[Mapping[str, str]] = {
 
 STATUS: Final[Mapping[Code, int]] = {
     Code.OK: 200,
-    Code.CANCELLED: 408,
+    Code.CANCELLED: 499,
     Code.UNKNOWN: 500,
     Code.INVALID_ARGUMENT: 400,
     Code.DEADLINE_EXCEEDED: 504,
@@ -506,11 +508,6 @@ class _Lines:
 
 
 def _late_error(error: RpcError) -> bytes:
-    status = HTTPStatus(STATUS[error.code])
-    found = {
-        "grpc_code": int(error.code),
-        "http_code": int(status),
-        "message": error.text,
-        "http_status": status.phrase,
-    }
+    code = int(error.code)
+    found = {"code": code, "message": error.text, "grpc_code": code, "http_code": STATUS[error.code]}
     return json.dumps({"error": found}).encode() + b"\n"

@@ -240,6 +240,9 @@ def methods(member: Member, watch: WatchService, tls: TLSInfo | None) -> dict[st
                 request_type = _message(method.input_type)
                 found[path] = Unary(_unary(gate, name, response, request_type))
     return found | {
+        "/etcdserverpb.KV/RangeStream": _server_stream(
+            gate, "KV/RangeStream", KV(member).range_stream, rpc_pb2.RangeRequest
+        ),
         "/etcdserverpb.Watch/Watch": _watch(gate, watch),
         "/etcdserverpb.Lease/LeaseKeepAlive": _streams(
             gate, "Lease/LeaseKeepAlive", Lease(member).keep_alive, rpc_pb2.LeaseKeepAliveRequest

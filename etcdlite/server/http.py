@@ -14,10 +14,11 @@ from etcdlite import measures
 from etcdlite.mvcc.errors import StoreError
 from etcdlite.pb import rpc_pb2 as rpc
 from etcdlite.server import errors, metrics
-from etcdlite.server.context import CLUSTER_VERSION, SERVER_VERSION, Member
+from etcdlite.server.context import Member
 from etcdlite.server.gateway import PREFIXES, Gateway, Receive, Scope, Send
 from etcdlite.server.v2 import V2
 from etcdlite.server.watch import WatchService
+from etcdlite.version import CLUSTER_VERSION, SERVER_VERSION
 
 HttpResponse = tuple[int, str, str]
 
@@ -112,7 +113,11 @@ async def _respond(
             serializable = query.get("serializable") == ["true"]
             return await health(member, serializable=serializable, excluded=query.get("exclude", []))
         case "/version":
-            versions = {"etcdserver": SERVER_VERSION, "etcdcluster": CLUSTER_VERSION}
+            versions = {
+                "etcdserver": SERVER_VERSION,
+                "etcdcluster": CLUSTER_VERSION,
+                "storage": CLUSTER_VERSION,
+            }
             return 200, "application/json", json.dumps(versions, separators=(",", ":"))
         case "/metrics":
             return 200, "text/plain; version=0.0.4", metrics.render(member, watch)
@@ -128,12 +133,13 @@ CHECKS: Final[Mapping[str, tuple[str, ...]]] = {
 async def probed(
     member: Member, probe: str, names: Sequence[str], query: Mapping[str, Sequence[str]]
 ) -> HttpResponse:
-    """`/livez` and `/readyz` (etcd 3.5.11), and each of their checks under its own path."""
+    """`/livez` and `/readyz`, and each of their checks under its own path."""
     if not {*names} <= {*CHECKS[probe]}:
         return _NOT_FOUND
     lines, failed = [], False
     for name in names or [name for name in CHECKS[probe] if name not in query.get("exclude", ())]:
         error = await _check(member, name)
+        measures.PROBE_CHECKS[probe, name].add(passed=not error)
         failed = failed or bool(error)
         lines.append(f"[-]{name} failed: {error}\n" if error else f"[+]{name} ok\n")
     if failed:

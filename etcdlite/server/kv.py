@@ -22,6 +22,8 @@ from etcdlite.steps import Budget, Steps
 Request = internal_pb2.InternalRaftRequest
 
 _RENEWALS_OF_A_STREAM: Final = 1000  # that wait for their response; then no more are read
+_CHUNK_BYTES: Final = 512 * 1024  # a response of RangeStream ends with the key that reaches this size
+_RANGE_RESPONSE: Final = 1  # the field of RangeStreamResponse
 
 
 class KV:
@@ -35,12 +37,39 @@ class KV:
     async def range(self, request: rpc.RangeRequest) -> bytes:
         """Read keys. The read is linearizable unless `serializable` is set."""
         validate.check_range(request)
+        await self._admit_read(request)
+        return await self._state_machine.readers.run(partial(self._read_range, request))
+
+    async def range_stream(self, request: rpc.RangeRequest) -> AsyncIterator[bytes]:
+        """Send the response of `range` in chunks, all at one revision.
+
+        Each chunk is a read of its own, so a slow client delays no compaction. It gets Compacted instead.
+        """
+        validate.check_range_stream(request)
+        await self._admit_read(request)
+        read, newest = self._state_machine.readers.run, self._state_machine.store.revision
+        request.revision = request.revision if request.revision > 0 else newest
+        # Counting comes first, because it is fast only at the newest revision.
+        last = rpc.RangeResponse(count=await read(partial(ranges.count_keys, request)))
+        chunk = ranges.Chunk(b"", 0, b"")
+        while not request.count_only:
+            chunk = await read(partial(ranges.read_chunk, request, _CHUNK_BYTES))
+            if not chunk.next_key or chunk.keys == request.limit:
+                break
+            yield wire.chunk(_RANGE_RESPONSE, chunk.encoded)
+            request.key, request.limit = chunk.next_key, max(request.limit - chunk.keys, 0)
+        last.more = bool(chunk.next_key)
+        yield wire.chunk(
+            _RANGE_RESPONSE, self._member.header(newest) + chunk.encoded + last.SerializeToString()
+        )
+
+    async def _admit_read(self, request: rpc.RangeRequest) -> None:
+        """Wait until the store is current enough for the read, and check that it is allowed."""
         if not request.serializable:
             await self._requests.confirm()
         guard.check_range(self._state_machine.auth, self._member.caller(), request)
         if self._state_machine.has_alarm(rpc.CORRUPT):
             raise CorruptionAlarm
-        return await self._state_machine.readers.run(partial(self._read_range, request))
 
     def _read_range(self, request: rpc.RangeRequest, view: View, budget: Budget) -> Steps[bytes]:
         return ranges.evaluate_range(view, request, budget, self._member.header(view.main))

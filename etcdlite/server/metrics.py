@@ -12,10 +12,12 @@ from typing import Final
 
 from componentbase import metrics as process_metrics
 from componentbase.grpcwire.status import Code
-from etcdlite import measures
+from etcdlite import measures, otherflags
+from etcdlite.pb import rpc_pb2 as rpc
 from etcdlite.server import callcounts
-from etcdlite.server.context import CLUSTER_VERSION, SERVER_VERSION, Member
+from etcdlite.server.context import Member
 from etcdlite.server.watch import WatchService
+from etcdlite.version import API_VERSION, SERVER_VERSION
 
 _CODE_NAMES: Final = {code: code.name.title().replace("_", "") for code in Code}
 _CODE_NAMES.update({Code.OK: "OK", Code.CANCELLED: "Canceled"})
@@ -31,6 +33,7 @@ def render(member: Member, watch: WatchService) -> str:
     for name, value in _gauges(member, watch).items():
         lines += _family(name, "gauge", {"": value})
     lines += _identity(member)
+    lines += _health(member)
     lines += _histogram("etcd_disk_wal_fsync_duration_seconds", {"": measures.WAL_SYNCS})
     lines += _histogram("etcd_disk_backend_commit_duration_seconds", {"": measures.BACKEND_COMMITS})
     lines += _peers()
@@ -65,6 +68,7 @@ def _gauges(member: Member, watch: WatchService) -> dict[str, int]:
         "etcd_server_quota_backend_bytes": state_machine.quota_bytes,
         "etcd_mvcc_db_total_size_in_bytes": state_machine.backend.size(),
         "etcd_mvcc_db_total_size_in_use_in_bytes": state_machine.backend.size_in_use(),
+        "etcd_disk_defrag_inflight": state_machine.is_defragmenting,
         "etcd_debugging_mvcc_keys_total": state_machine.store.index.existing,
         "etcd_debugging_mvcc_current_revision": state_machine.store.revision,
         "etcd_debugging_mvcc_compact_revision": state_machine.store.compacted,
@@ -75,13 +79,35 @@ def _gauges(member: Member, watch: WatchService) -> dict[str, int]:
 
 
 def _identity(member: Member) -> Iterator[str]:
+    status = member.requests.consensus.status()
     facts = {
-        "server_id": f"{member.requests.consensus.status().member_id:x}",
+        "server_id": f"{status.member_id:x}",
         "server_version": SERVER_VERSION,
-        "cluster_version": CLUSTER_VERSION.rpartition(".")[0],
+        "cluster_version": API_VERSION,
     }
     for label, value in facts.items():
         yield from _family(f"etcd_{label}", "gauge", {f'{label}="{value}"': 1})
+    peers = {f'Local="{status.member_id:x}",Remote="{peer:x}"': 1 for peer in status.members}
+    yield from _family("etcd_network_known_peers", "gauge", peers)
+    enabled = {name: gate.default for name, gate in otherflags.GATES.items()} | member.settings.feature_gates
+    gates = {f'name="{name}",stage="{gate.stage}"': enabled[name] for name, gate in otherflags.GATES.items()}
+    yield from _family("etcd_server_feature_enabled", "gauge", gates)
+
+
+def _health(member: Member) -> Iterator[str]:
+    alarms = {
+        f'alarm_type="{rpc.AlarmType.Name(alarm)}",server_id="{member_id:x}"': 1
+        for member_id, alarm in sorted(member.state_machine.alarms)
+    }
+    yield from _family("etcd_debugging_server_alarms", "gauge", alarms)
+    last: dict[str, int] = {}
+    totals: dict[str, int] = {}
+    for (probe, name), check in measures.PROBE_CHECKS.items():
+        last[f'name="{name}",type="{probe}"'] = check.passed
+        for status, count in check.counts.items():
+            totals[f'name="{name}",status="{status}",type="{probe}"'] = count
+    yield from _family("etcd_server_healthcheck", "gauge", last)
+    yield from _family("etcd_server_healthchecks_total", "counter", totals)
 
 
 def _peers() -> Iterator[str]:

@@ -483,6 +483,11 @@ class EtcdStateMachine:
             if not self._savers:
                 self._no_savers.set()
 
+    @property
+    def is_defragmenting(self) -> bool:
+        """True while a defragmentation runs, or waits for a backup."""
+        return self._defragmenting.locked()
+
     async def defragment(self) -> None:
         """Rewrite the file without free pages. Meanwhile entries are applied, but not flushed."""
         async with self._defragmenting:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 
+from etcdlite.mvcc import ranges
 from etcdlite.mvcc.errors import KeyNotFound, TooDeep
 from etcdlite.pb import rpc_pb2 as rpc
 from etcdlite.server import errors
@@ -26,6 +27,15 @@ def check_range(request: rpc.RangeRequest) -> None:
         raise errors.EmptyKey
     if request.sort_order not in _SORT_ORDERS or request.sort_target not in _SORT_TARGETS:
         raise errors.InvalidSortOption
+
+
+def check_range_stream(request: rpc.RangeRequest) -> None:
+    """Raises the errors of `check_range`, and StreamWithOrder, StreamWithFilters."""
+    check_range(request)
+    if ranges.needs_sorting(request):
+        raise errors.StreamWithOrder
+    if ranges.has_filters(request):
+        raise errors.StreamWithFilters
 
 
 def check_put(request: rpc.PutRequest) -> None:

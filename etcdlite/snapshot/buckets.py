@@ -12,10 +12,14 @@ Both keep one KeyValue for each change, sorted by revision. So a translation wor
     v2           etcdlite_v2  unknown: etcd keeps the bucket, and never reads it
 
 Members and their alarms are left out both ways, because a restore founds a new cluster.
+
+From 3.6 on, etcd notes a storage version in `meta`, and refuses one that is newer than itself. We write none.
+Then etcd 3.6 and 3.7 take the file for one of 3.5, and upgrade it: the buckets are the same.
 """
 
 from __future__ import annotations
 
+import re
 import struct
 from collections.abc import Generator, Iterable, Iterator
 from typing import Final
@@ -32,6 +36,7 @@ from etcdlite.pb.auth_pb2 import Role, User
 from etcdlite.pb.kv_pb2 import KeyValue
 from etcdlite.v2.errors import V2Error
 from etcdlite.v2.tree import Tree
+from etcdlite.version import API_VERSION
 
 KEYS: Final = b"key"
 META: Final = b"meta"
@@ -46,6 +51,7 @@ _KNOWN: Final = frozenset({KEYS, META, _LEASES, _AUTH, _USERS, _ROLES, _V2, *_OF
 
 _COMPACTION_BEGUN: Final = b"scheduledCompactRev"
 _COMPACTION_FINISHED: Final = b"finishedCompactRev"
+_STORAGE_VERSION: Final = b"storageVersion"
 _AUTH_ENABLED: Final = b"authEnabled"
 _AUTH_REVISION: Final = b"authRevision"
 _REVISION: Final = struct.Struct(">qcq")
@@ -62,6 +68,11 @@ def parse_revision(key: bytes) -> revisions.Revision:
         if separator == b"_" and main >= 0 and 0 <= sub < 1 << revisions.SUB_BITS:
             return revisions.revision(main, sub)
     raise Malformed(f"{key[:32].hex()} is not a revision")
+
+
+def is_tombstone(key: bytes) -> bool:
+    """True if one of etcd's keys stands for a deletion."""
+    return len(key) > _REVISION.size
 
 
 def _uint64(number: int) -> bytes:
@@ -134,6 +145,18 @@ def check_names(database: Reader) -> None:
     for name in database.buckets:
         if name not in _KNOWN and any(database.rows(name)):
             raise Malformed(f"its bucket {name[:64].decode(errors='replace')!r} is not supported")
+    version = storage_version(database)
+    if _major_and_minor(version) > _major_and_minor(API_VERSION):
+        raise Malformed(f"its storage version {version!r} is newer than {API_VERSION}, and is not supported")
+
+
+def storage_version(database: Reader) -> str:
+    """The version of etcd that has written the database; "" before 3.6. Raises Malformed."""
+    return dict(database.rows(META)).get(_STORAGE_VERSION, b"")[:32].decode(errors="replace")
+
+
+def _major_and_minor(version: str) -> list[int]:
+    return [int(number) for number in re.findall("[0-9]+", version)[:2]]
 
 
 def from_etcd(database: Reader) -> Iterator[TableRow]:
@@ -158,7 +181,7 @@ def _import_changes(database: Reader) -> Generator[TableRow, None, int]:
         if not value:  # it only records a bumped revision
             continue
         change = KeyValue.FromString(value)
-        if change.key and len(key) > _REVISION.size:
+        if change.key and is_tombstone(key):
             deleted = KeyValue(key=change.key, mod_revision=main)
             yield "key", revisions.to_key(at) + TOMBSTONE, deleted.SerializeToString()
         elif change.key and change.version > 0 and 0 < change.create_revision <= change.mod_revision == main:

@@ -6,6 +6,7 @@ import argparse
 import json
 import sys
 from collections.abc import Sequence
+from dataclasses import astuple
 from pathlib import Path
 
 from etcdlite.consensus.errors import ConfigurationError
@@ -61,17 +62,18 @@ def warn_of_copied_database(snapshot: Path) -> None:
 
 def print_status(snapshot: Path, write_out: str) -> None:
     figures = status(snapshot)
-    numbers = (figures.hash, figures.revision, figures.total_keys, figures.total_size)
-    cells = (f"{figures.hash:x}", str(figures.revision), str(figures.total_keys), _size(figures.total_size))
+    values = astuple(figures)
+    size = _size(figures.total_size)
+    cells = (f"{figures.hash:x}", str(figures.revision), str(figures.total_keys), size, figures.version)
     match write_out:
         case "json":
-            named = dict(zip(("hash", "revision", "totalKey", "totalSize"), numbers, strict=True))
+            named = dict(zip(("hash", "revision", "totalKey", "totalSize", "version"), values, strict=True))
             print(json.dumps(named, separators=(",", ":")))
         case "fields":
-            for name, number in zip(("Hash", "Revision", "Keys", "Size"), numbers, strict=True):
-                print(f'"{name}" : {number}')
+            for name, value in zip(("Hash", "Revision", "Keys", "Size", "Version"), values, strict=True):
+                print(f'"{name}" : {value}')
         case "table":
-            _print_table(("HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE"), cells)
+            _print_table(("HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION"), cells)
         case _:
             print(", ".join(cells))
 

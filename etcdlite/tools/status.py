@@ -1,4 +1,4 @@
-"""The figures of `etcdutl snapshot status`, as etcd 3.5 counts them."""
+"""The figures of `etcdutl snapshot status`."""
 
 from __future__ import annotations
 
@@ -9,18 +9,20 @@ from pathlib import Path
 from google_crc32c import extend
 
 from etcdlite.mvcc.revision import main_of
+from etcdlite.pb.kv_pb2 import KeyValue
 from etcdlite.snapshot import buckets, file
 from etcdlite.tools import offline
 
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """`total_keys` counts the rows of all buckets, so each kept revision of a key is one."""
+    """`total_keys` counts the keys that exist at the last revision. `version` is the storage version."""
 
     hash: int
     revision: int
     total_keys: int
     total_size: int
+    version: str
 
 
 def status(snapshot: Path) -> Status:
@@ -32,14 +34,16 @@ def status(snapshot: Path) -> Status:
             return status(converted)
     checksum = 0
     revision = 0
-    rows = 0
+    keys: set[bytes] = set()
     with file.opened(snapshot, check_hash=file.has_digest(snapshot.stat().st_size)) as database:
         buckets.check_names(database)
         for name in database.buckets:
             checksum = extend(checksum, name)
             for key, value in database.rows(name):
                 checksum = extend(extend(checksum, key), value)
-                rows += 1
                 if name == buckets.KEYS:
                     revision = main_of(buckets.parse_revision(key))
-        return Status(checksum, revision, rows, database.meta.file_bytes)
+                    update = keys.discard if buckets.is_tombstone(key) else keys.add
+                    update(KeyValue.FromString(value).key)
+        version = buckets.storage_version(database)
+        return Status(checksum, revision, len(keys), database.meta.file_bytes, version)

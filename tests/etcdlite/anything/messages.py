@@ -28,11 +28,13 @@ _ODD_ENUMS = (-1, 4, 99, 256, (1 << 31) - 1, -(1 << 31))
 class Messages:
     """`fill` sets the fields of a message at random. `odd` is the probability of an extreme value.
 
-    Enums whose names are in `closed` get only known numbers.
+    Enums whose names are in `closed` get only known numbers. Fields in `unset` are left out.
     """
 
-    def __init__(self, rng: random.Random, odd: float = 0.05, closed: Collection[str] = ()) -> None:
-        self._rng, self._odd, self._closed = rng, odd, closed
+    def __init__(
+        self, rng: random.Random, odd: float = 0.05, closed: Collection[str] = (), unset: Collection[str] = ()
+    ) -> None:
+        self._rng, self._odd, self._closed, self._unset = rng, odd, closed, unset
 
     def fill(self, message: Any, depth: int = 4) -> Any:
         """Fill a message and return it. Messages are nested at most `depth` levels deep."""
@@ -43,7 +45,7 @@ class Messages:
             if oneof is not None:
                 if chosen[oneof.name] is field and self._rng.random() < 0.95:
                     self._set(message, field, depth)
-            elif self._rng.random() < 0.45:
+            elif self._rng.random() < 0.45 and field.name not in self._unset:
                 self._set(message, field, depth)
         if self._rng.random() < self._odd / 5:
             message.MergeFromString(self._unknown())

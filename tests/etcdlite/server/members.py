@@ -9,6 +9,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+import httpx
+
 from etcdlite.client import EtcdClient
 from etcdlite.tools.dump import dump_database
 from tests.support import commandlines
@@ -69,6 +71,12 @@ def member(
         peer_url=peer_urls[name],
         metrics_url=metrics_url,
     )
+
+
+def version(url: str) -> tuple[int, ...]:
+    """The major and minor version of the member at this plain client URL."""
+    reported = httpx.get(f"{url}/version", trust_env=False, verify=False, timeout=START_SECONDS).json()
+    return tuple(map(int, reported["etcdserver"].split(".")[:2]))
 
 
 @contextlib.contextmanager

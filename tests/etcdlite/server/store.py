@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 import grpc
 
 from etcdlite.pb import rpc_pb2 as rpc
+from etcdlite.pb.rpc_pb2_grpc import KVStub
+from tests.etcdlite.server import members
 
 METHODS: dict[Any, tuple[str, Any]] = {
     rpc.RangeRequest: ("KV/Range", rpc.RangeResponse),
@@ -19,12 +21,19 @@ METHODS: dict[Any, tuple[str, Any]] = {
 }
 
 
+class Streamed(NamedTuple):
+    """A read by RangeStream. Its response is that of all chunks together."""
+
+    request: rpc.RangeRequest
+
+
 class Store:
     """A member without a client library. Revisions are relative to the moment when it was emptied."""
 
     def __init__(self, url: str) -> None:
         self._channel = grpc.insecure_channel(url.removeprefix("http://"))
         self._base = 0
+        self.version = members.version(url)
 
     def __enter__(self) -> Store:
         self.invoke(rpc.DeleteRangeRequest(key=b"\0", range_end=b"\0"))
@@ -34,7 +43,16 @@ class Store:
     def __exit__(self, *_: object) -> None:
         self._channel.close()
 
+    def chunks(self, request: rpc.RangeRequest) -> list[rpc.RangeResponse]:
+        stream = KVStub(self._channel).RangeStream(request, timeout=30)  # type: ignore[no-untyped-call]
+        return [each.range_response for each in stream]
+
     def invoke(self, request: Any) -> Any:
+        if isinstance(request, Streamed):
+            if self.version < (3, 7):  # Range defines the result of a stream
+                return self.invoke(request.request)
+            encoded = b"".join(chunk.SerializeToString() for chunk in self.chunks(request.request))
+            return rpc.RangeResponse.FromString(encoded)
         method, response = METHODS[type(request)]
         call = self._channel.unary_unary(
             f"/etcdserverpb.{method}",

@@ -50,6 +50,9 @@ def test_a_file_equals_its_flags(content: str | bytes, flags: str, tmp_path: Pat
     [
         ("name: a\nelection-timeout: soon", r"etcd.yaml:2: election-timeout: invalid argument"),
         ("discovery-srv: example.test", "--discovery-srv is not supported"),
+        ("discovery-config: {token: a}", "--discovery-token is not supported"),
+        ("feature-gates: PriorityRequest=true", "PriorityRequest cannot be set to true"),
+        ("v2-deprecation: write-only-drop-data", "--v2-deprecation is not supported"),
         ("name: {a: b}", "must be one value"),
         ("peer-transport-security: yes", "must be a mapping"),
         ("ETCD_NAME=a", "must be a mapping"),

@@ -9,12 +9,13 @@ from __future__ import annotations
 import itertools
 from typing import Any
 
+import grpc
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from etcdlite.pb import rpc_pb2 as rpc
-from tests.etcdlite.server.store import Store
+from tests.etcdlite.server.store import Store, Streamed
 
 pytestmark = pytest.mark.medium
 
@@ -36,6 +37,15 @@ ranges = st.builds(
     keys_only=st.booleans(),
     count_only=st.sampled_from([False, False, True]),
 )
+streams = st.builds(
+    rpc.RangeRequest,
+    key=keys,
+    range_end=ends,
+    limit=st.sampled_from([0, 0, 1, 2, -1]),
+    sort_order=st.sampled_from([0, 1]),
+    keys_only=st.booleans(),
+    count_only=st.sampled_from([False, False, True]),
+).map(Streamed)
 puts = st.builds(rpc.PutRequest, key=keys, value=values, prev_kv=st.booleans())
 keeping = st.builds(rpc.PutRequest, key=keys, ignore_value=st.booleans(), prev_kv=st.booleans())
 deletes = st.builds(rpc.DeleteRangeRequest, key=keys, range_end=ends, prev_kv=st.booleans())
@@ -68,7 +78,7 @@ def _txns(ops: st.SearchStrategy[rpc.RequestOp]) -> st.SearchStrategy[rpc.TxnReq
 
 
 ops = st.one_of(plain_ops, plain_ops, st.builds(rpc.RequestOp, request_txn=_txns(plain_ops)))
-requests = st.one_of(ranges, puts, puts, keeping, deletes, _txns(ops))
+requests = st.one_of(ranges, streams, puts, puts, keeping, deletes, _txns(ops))
 
 
 @settings(max_examples=150, suppress_health_check=[HealthCheck.function_scoped_fixture])
@@ -95,6 +105,8 @@ def test_same_refusals(both: tuple[str, str]) -> None:
         rpc.PutRequest(key=b"nothing here", ignore_lease=True),
         rpc.PutRequest(key=b"a", lease=77),
         rpc.RangeRequest(key=b"a", revision=1 << 40),
+        Streamed(rpc.RangeRequest()),
+        Streamed(rpc.RangeRequest(key=b"a", revision=1 << 40)),
         rpc.TxnRequest(success=[put_a, put_a]),
         rpc.TxnRequest(success=[put_a, op(request_delete_range=rpc.DeleteRangeRequest(key=b"a"))]),
         rpc.TxnRequest(success=[put_a, op(request_txn=rpc.TxnRequest(failure=[put_a]))]),
@@ -133,3 +145,36 @@ def test_same_history_after_compaction(both: tuple[str, str]) -> None:
                 rpc.RangeRequest(key=b"\0", range_end=b"\0", revision=s._base + back) for s in (ours, real)
             ]
             assert ours.outcome(requested[0]) == real.outcome(requested[1]), back
+            assert ours.outcome(Streamed(requested[0])) == real.outcome(Streamed(requested[1])), back
+
+
+@pytest.mark.parametrize("limit", [0, 1, 5, 6, 7, 39, 40, 41])
+def test_a_large_stream_has_the_same_keys_and_ends_with_the_header(both: tuple[str, str], limit: int) -> None:
+    request = rpc.RangeRequest(key=b"k", range_end=b"l", limit=limit)
+    with Store(both[0]) as ours, Store(both[1]) as real:
+        for store, number in itertools.product((ours, real), range(40)):
+            store.invoke(rpc.PutRequest(key=b"k%02d" % number, value=bytes(100_000)))
+        assert ours.outcome(Streamed(request)) == real.outcome(Streamed(request))
+        for store in (ours, real) if real.version >= (3, 7) else (ours,):
+            *others, last = store.chunks(request)
+            assert all(chunk.kvs and chunk == rpc.RangeResponse(kvs=chunk.kvs) for chunk in others)
+            assert last.header.member_id and (others or 0 < limit < 39)
+
+
+@pytest.mark.parametrize(
+    ("fields", "unsupported"),
+    [
+        ({"sort_order": "DESCEND"}, "custom sort orders"),
+        ({"sort_order": "ASCEND", "sort_target": "MOD", "min_mod_revision": 1}, "custom sort orders"),
+        ({"max_create_revision": 1}, "revision filters"),
+    ],
+)
+def test_a_stream_neither_sorts_nor_filters(both: tuple[str, str], fields: Any, unsupported: str) -> None:
+    for url in both:
+        with Store(url) as store:
+            if store.version >= (3, 7):
+                refusal = store.outcome(Streamed(rpc.RangeRequest(key=b"a", **fields)))
+                assert refusal == (
+                    grpc.StatusCode.UNIMPLEMENTED,
+                    f"RangeStream does not support {unsupported}",
+                )

@@ -60,6 +60,8 @@ def test_the_least_values(tmp_path: Path) -> None:
         ("--experimental-corrupt-check-time=7s", "corrupt_check_time", 7),
         ("--initial-cluster-token=mine", "cluster_token", "mine"),
         ("--follower-rest=false", "follower_rest", False),
+        ("--feature-gates=InitialCorruptCheck=true,FastLeaseKeepAlive=false", "initial_corrupt_check", True),
+        ("--feature-gates=PriorityRequest=false --v2-deprecation=write-only", "initial_corrupt_check", False),
     ],
 )
 def test_flags_become_settings(flags: str, field: str, expected: object, tmp_path: Path) -> None:

@@ -23,6 +23,7 @@ from etcdlite.client import EtcdClient
 from etcdlite.pb import rpc_pb2 as rpc
 from etcdlite.server import gateway
 from etcdlite.server.gateway import PATHS, _types
+from etcdlite.version import SERVER_VERSION
 from tests.etcdlite.server import members
 from tests.etcdlite.server.certificates import make_pki, server_flags
 from tests.etcdlite.server.members import running
@@ -123,9 +124,9 @@ def test_refusals(client: Client) -> None:
     client.put("r/a", "2")
     client("kv/compaction", revision=compacted + 1)
     refused = client("kv/range", 400, key=b64("r/a"), revision=compacted)
-    assert refused["code"] == 11 and "required revision has been compacted" in refused["error"]
+    assert refused["code"] == 11 and "required revision has been compacted" in refused["message"]
     assert client("kv/put", 400)["code"] == 3, "no key"
-    assert client("lease/revoke", 404, ID="12345")["error"] == "etcdserver: requested lease not found"
+    assert client("lease/revoke", 404, ID="12345")["message"] == "etcdserver: requested lease not found"
     assert client.http.post("/v3/kv/range", content=b'{"key": ').status_code == 400
     assert client.http.post("/v3/kv/range", content=b'{"key": 7}').status_code == 400
     assert client.http.post("/v3/kv/range", content=b"[]").status_code == 400
@@ -138,7 +139,7 @@ def test_refusals(client: Client) -> None:
 def test_what_is_no_base64_is_not_stored(client: Client, value: str, at: int) -> None:
     client.put("g/b64", "kept")
     refused = client("kv/put", 400, key=b64("g/b64"), value=value)
-    assert (refused["error"], refused["code"]) == (f"illegal base64 data at input byte {at}", 3)
+    assert (refused["message"], refused["code"]) == (f"illegal base64 data at input byte {at}", 3)
     put = {"request_put": {"key": b64("g/b64"), "value": value}}
     assert client("kv/txn", 400, success=[put])["code"] == 3
     assert client("kv/range", key=b64("g/b64"))["kvs"][0]["value"] == b64("kept")
@@ -217,7 +218,7 @@ def test_a_token_names_the_user(tmp_path: Path, kind: str) -> None:
         client("auth/user/grant", user="root", role="root")
         client("auth/enable")
         refused = client("kv/range", 400, key=b64("a"))
-        assert "user name is empty" in refused["error"]
+        assert "user name is empty" in refused["message"]
         token = client("auth/authenticate", name="root", password="secret")["token"]
         http.headers["Authorization"] = token
         assert http.post("/v3/kv/range", json={"key": b64("a")}).status_code == 200
@@ -226,10 +227,25 @@ def test_a_token_names_the_user(tmp_path: Path, kind: str) -> None:
 
 def test_probes_are_served_on_the_client_port(client: Client) -> None:
     assert client.http.get("/health").json()["health"] == "true"
-    assert client.http.get("/version").json().keys() == {"etcdserver", "etcdcluster"}
+    assert client.http.get("/version").json().keys() - {"storage"} == {"etcdserver", "etcdcluster"}
     assert "etcd_server_has_leader 1" in client.http.get("/metrics").text
     assert client.http.get("/nowhere").status_code == 404
     assert client.http.post("/health").status_code == 405
+
+
+@pytest.mark.parametrize("store", ["etcdlite"], indirect=True)
+def test_the_versions_and_the_refusal_of_a_downgrade(client: Client) -> None:
+    versions = client.http.get("/version").json()
+    assert versions == {"etcdserver": SERVER_VERSION, "etcdcluster": "3.7.0", "storage": "3.7.0"}
+    status = client("maintenance/status")
+    assert (status["version"], status["storageVersion"], status["downgradeInfo"]) == (
+        SERVER_VERSION,
+        "3.7.0",
+        {},
+    )
+    refusal = "etcdlite: Maintenance/Downgrade is not supported"
+    response = client("maintenance/downgrade", 501, action="VALIDATE", version="3.6")
+    assert response == {"code": 12, "message": refusal, "error": refusal}
 
 
 @pytest.mark.parametrize("store", ["etcdlite"], indirect=True)  # the distribution's is older
@@ -252,6 +268,12 @@ def test_a_probe_says_ok_and_on_demand_what_it_has_checked(client: Client) -> No
         assert response.text.startswith(
             "[-]data_corruption failed: alarm activated: CORRUPT\n[+]serializable_read ok"
         )
+        page = client.http.get("/metrics").text
+        assert 'etcd_server_healthcheck{name="data_corruption",type="readyz"} 0\n' in page
+        assert (
+            'etcd_server_healthchecks_total{name="data_corruption",status="error",type="readyz"} 1\n' in page
+        )
+        assert f'alarms{{alarm_type="CORRUPT",server_id="{int(alarm["memberID"]):x}"}} 1\n' in page
         assert client.http.get("/livez").status_code == 200
         assert client.http.get("/readyz?exclude=data_corruption").status_code == 200
     finally:

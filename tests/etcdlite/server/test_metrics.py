@@ -17,6 +17,7 @@ from etcdlite.pb import rpc_pb2 as rpc
 from tests.e2e.cluster import eventually
 from tests.etcdlite.server.members import MemberProcess, running, running_cluster
 from tests.etcdlite.snapshot.history import Session
+from tests.support.needs import version_of
 
 pytestmark = pytest.mark.medium
 
@@ -30,6 +31,7 @@ EQUAL = (
     "etcd_debugging_mvcc_keys_total",
     "etcd_debugging_mvcc_current_revision",
 )
+CHANGED_AFTER_3_5 = ("etcd_cluster_version", "etcd_server_feature_enabled", "etcd_network_known_peers")
 Series = dict[tuple[str, str], float]  # by name and labels
 
 
@@ -66,10 +68,11 @@ def test_the_same_load_gives_the_same_numbers(tmp_path: Path) -> None:
     )
     sent = "etcd_network_client_grpc_sent_bytes_total"
     assert total(ours, sent) == pytest.approx(total(real, sent), rel=0.001)  # ids have other lengths
-    unknown = {
-        name for name, labels in ours.keys() - real.keys() if name.startswith("etcd_") or "KV" in labels
-    }
-    assert unknown <= {"etcd_server_id", "etcd_server_version"}
+    others = ours.keys() - real.keys()
+    if version_of("etcd>=3.5") < (3, 7):
+        others = {key for key in others if key[0] not in CHANGED_AFTER_3_5 and "RangeStream" not in key[1]}
+    unknown = {name for name, labels in others if name.startswith("etcd_") or "KV" in labels}
+    assert unknown <= {"etcd_server_id", "etcd_server_version", "etcd_network_known_peers"}
 
 
 ABSENT = rpc.Compare(key=b"k", target="MOD", mod_revision=0)

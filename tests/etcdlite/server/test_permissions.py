@@ -39,6 +39,7 @@ def calls_with_keys(key: bytes, lease: int) -> list[tuple[str, dict[str, Any]]]:
     nested = {"request_txn": {"success": [{"request_put": {"key": OWN + b"2", "lease": lease}}]}}
     return [
         ("Range", {"key": key}),
+        ("RangeStream", {"key": key}),
         ("Put", {"key": key, "lease": lease}),
         ("DeleteRange", {"key": key + b"-absent"}),
         ("Txn", {"success": [{"request_range": {"key": key}}]}),
@@ -58,7 +59,7 @@ def calls_with_keys(key: bytes, lease: int) -> list[tuple[str, dict[str, Any]]]:
 
 # The calls by the least user who may make them. They run in this order.
 CALLS: dict[str, list[tuple[str, dict[str, Any]]]] = {
-    "nobody": [("Authenticate", {"name": "plain", "password": "secret"}), ("Txn", {})],
+    "nobody": [("Authenticate", {"name": "plain", "password": "secret"}), ("Txn", {}), ("AuthStatus", {})],
     "plain": [
         *calls_with_keys(OWN, OWN_LEASE),
         ("LeaseGrant", {"TTL": 600}),
@@ -94,7 +95,7 @@ CALLS: dict[str, list[tuple[str, dict[str, Any]]]] = {
         ("UserRevokeRole", {"name": "new", "role": "new"}),
         ("RoleDelete", {"role": "new"}),
         ("UserDelete", {"name": "new"}),
-        *((name, {}) for name in ("UserList", "RoleList", "AuthStatus", "AuthEnable", "AuthDisable")),
+        *((name, {}) for name in ("UserList", "RoleList", "AuthEnable", "AuthDisable")),
     ],
 }
 
@@ -199,10 +200,13 @@ def test_each_rpc_is_tried() -> None:
 def test_each_call_needs_its_user(tmp_path: Path, kind: str, protocol: str) -> None:
     wrong = []
     with with_users(kind, tmp_path, protocol) as call:
-        status_needs_root = call.is_older_than((3, 5, 32), (3, 6, 12))
+        is_before_3_7 = members.version(call.url) < (3, 7)
+        needs_root = {"Status": call.is_older_than((3, 5, 32), (3, 6, 12)), "AuthStatus": is_before_3_7}
         for least, calls in CALLS.items():
             for name, fields in calls:
-                needed = "root" if name == "Status" and status_needs_root else least
+                if name == "RangeStream" and (is_before_3_7 or protocol == "gateway"):
+                    continue
+                needed = "root" if needs_root.get(name) else least
                 for user in USERS:
                     response = call(user, name, **fields)
                     if is_refused(name, response) != (USERS.index(user) < USERS.index(needed)):

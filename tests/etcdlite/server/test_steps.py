@@ -17,6 +17,7 @@ from componentbase import virtualtime
 from etcdlite import steps
 from etcdlite.consensus.errors import NoLeader
 from etcdlite.consensus.statemachine import Entry
+from etcdlite.mvcc.errors import Compacted
 from etcdlite.pb import rpc_pb2 as rpc
 from etcdlite.pb.internal_pb2 import InternalRaftRequest
 from etcdlite.server import errors, garbage
@@ -102,6 +103,28 @@ def test_a_read_keeps_its_revision(trial: Trial, reader: Any, fields: dict[str, 
         await machine.wait_compacted()
         assert machine.store.index.keys() == [b"k1"]
 
+    play(trial, act)
+
+
+@pytest.mark.parametrize("is_compacted", [False, True])
+def test_a_stream_keeps_its_revision_and_delays_no_compaction(
+    trial: Trial, monkeypatch: pytest.MonkeyPatch, is_compacted: bool
+) -> None:
+    async def act(_: asyncio.TaskGroup, machine: EtcdStateMachine) -> None:
+        undisturbed = await read(trial)
+        stream = KV(trial.member).range_stream(rpc.RangeRequest(**ALL, serializable=True))
+        chunks = [await anext(stream)]
+        apply(machine, delete_range=ALL)
+        if is_compacted:
+            apply(machine, compaction={"revision": machine.store.revision})
+            await machine.wait_compacted()
+            with pytest.raises(Compacted):
+                await anext(stream)
+        else:
+            chunks += [chunk async for chunk in stream]
+            assert rpc.RangeStreamResponse.FromString(b"".join(chunks)).range_response == undisturbed
+
+    monkeypatch.setattr("etcdlite.server.kv._CHUNK_BYTES", 100)
     play(trial, act)
 
 

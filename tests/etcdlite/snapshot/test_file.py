@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import gzip
 import io
 import random
@@ -24,6 +25,7 @@ from etcdlite.pb.kv_pb2 import KeyValue
 from etcdlite.server.statemachine import EtcdStateMachine
 from etcdlite.snapshot import buckets, file
 from etcdlite.tools import offline
+from etcdlite.tools.commands import print_status
 from etcdlite.tools.status import status
 from etcdlite.v2.tree import Tree
 from tests.etcdlite.fuzz.damage import damaged
@@ -143,6 +145,25 @@ def _with_damaged_header(good: bytes, chance: random.Random) -> bytes:
 def test_the_old_format_has_the_same_content(tmp_path: Path) -> None:
     old = write_snapshot(tmp_path / "old", old_format=True)
     assert status(old) == status(write_snapshot(tmp_path / "new"))
+
+
+def test_the_status_as_a_table(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    snapshot = write_snapshot(tmp_path / "snapshot", keys=102, value_bytes=9000)
+    print_status(snapshot, "table")
+    rule = "+----------+----------+------------+------------+---------+"
+    head = "|   HASH   | REVISION | TOTAL KEYS | TOTAL SIZE | VERSION |"
+    row = f"| {status(snapshot).hash:8x} |      103 |        102 |     1.3 MB |         |"
+    assert capsys.readouterr().out.splitlines() == [rule, head, rule, row, rule]
+
+
+@pytest.mark.parametrize(
+    ("version", "is_known"),
+    [(b"", True), (b"3.6.0", True), (b"3.7.0", True), (b"3.8.0", False), (b"3.10.0", False)],
+)
+def test_a_newer_storage_version_is_refused(version: bytes, is_known: bool) -> None:
+    database = Reader(io.BytesIO(bbolt(key=[], meta=[(b"storageVersion", version)])))
+    with contextlib.nullcontext() if is_known else pytest.raises(pages.Malformed, match="storage version"):
+        assert list(buckets.from_etcd(database))
 
 
 def test_v2_keys_survive(tmp_path: Path) -> None:

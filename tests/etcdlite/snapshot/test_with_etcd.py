@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import random
+import re
 import signal
 import subprocess
 from collections.abc import Iterator
@@ -18,13 +19,13 @@ from etcdlite.snapshot import datadir
 from tests.etcdlite.server.members import member, running
 from tests.etcdlite.snapshot.files import content_of, run, write_snapshot
 from tests.etcdlite.snapshot.history import EVERYTHING, PASSWORD, Session
+from tests.support.needs import version_of
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.needs("etcdctl", "etcd")
 OLD = [pytest.mark.slow]
 NEW = [pytest.mark.slow, pytest.mark.needs("etcd>=3.5")]
-# etcd's own builds draw tables in ASCII. Debian 14 builds it with a newer tablewriter, which does not.
-ASCII_BORDERS = str.maketrans("┌┬┐├┼┤└┴┘─│", "+++++++++-|")
+FIGURE = re.compile(r"\b[0-9a-f][0-9a-f.]*\b")
 
 
 @contextlib.contextmanager
@@ -102,12 +103,19 @@ def test_the_real_etcd_empties_a_deep_tree(tmp_path: Path, monkeypatch: pytest.M
 
 
 @pytest.mark.parametrize("tool", ["etcdctl", pytest.param("etcdutl", marks=NEW)])
-@pytest.mark.parametrize(("keys", "form"), [(0, "simple"), (102, "table"), (101, "json"), (1, "fields")])
-def test_status(tool: str, keys: int, form: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    snapshot = write_snapshot(tmp_path / "snapshot", keys, value_bytes=9000)
-    words = [f"--write-out={form}", "snapshot", "status", str(snapshot)]
+@pytest.mark.parametrize("form", ["simple", "json", "fields"])
+def test_status(tool: str, form: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    with visit("etcd", tmp_path) as real:
+        real.write(random.Random(6), 60)
+        keys = real.call("KV.Range", rpc.RangeRequest(count_only=True, **EVERYTHING)).count
+    words = [f"--write-out={form}", "snapshot", "status", str(tmp_path / "snapshot")]
     assert our_etcdutl(words) == 0
-    assert capsys.readouterr().out == run(tool, *words).translate(ASCII_BORDERS)
+    ours, theirs = capsys.readouterr().out, run(tool, *words)
+    if tool == "etcdutl" and version_of("etcd>=3.5") >= (3, 6):
+        assert ours == theirs
+    else:  # it counts all rows as keys, and has no version
+        checksum, revision, _, size = FIGURE.findall(theirs)[:4]
+        assert FIGURE.findall(ours)[:4] == [checksum, revision, str(keys), size]
 
 
 @pytest.mark.slow
