@@ -31,7 +31,7 @@ import asyncio
 import contextlib
 import enum
 import logging
-from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from apimachinery import errors
@@ -43,7 +43,6 @@ from apiserver.storage.interface import (
     PREFIX,
     Batch,
     Compacted,
-    Page,
     StorageError,
     Store,
     Stored,
@@ -51,6 +50,7 @@ from apiserver.storage.interface import (
     Undecodable,
 )
 from apiserver.storage.migration import Migration
+from apiserver.storage.pages import read_pages
 from apiserver.storage.restores import Restored, RestoreDetector, describe_fall
 from apiserver.storage.revisions import RevisionQueries
 from apiserver.storage.watchcache import Entry, ResourceCache
@@ -60,7 +60,7 @@ from componentbase.tasks import wait_at_most
 
 logger = logging.getLogger("apiserver.cacher")
 
-PAGE = 500  # keys in one response of etcd
+PAGE = 500  # keys that are read and decoded in one turn of the loop
 LOAD_WAIT_SECONDS = 5.0
 RESUME_WAIT_SECONDS = 3.0
 FIRST_RETRY_SECONDS = 0.05
@@ -279,11 +279,12 @@ class Cacher:
         revision = 0
         detector = RestoreDetector(self._store)
         migration = Migration()
-        async for page in self._read_pages(PREFIX):
-            revision = page.revision
-            detector.note_page(page)
-            for stored in page.items:
-                add(migration.convert(stored))
+        async with contextlib.aclosing(read_pages(self._store, PREFIX, PAGE)) as pages:
+            async for page in pages:
+                revision = page.revision
+                detector.note_page(page)
+                for stored in page.items:
+                    add(migration.convert(stored))
         for stored in await migration.finish(self._store, is_read_only=self._is_read_only):
             add(stored)
         return contents, revision, detector
@@ -298,15 +299,6 @@ class Cacher:
         for _, cache in self.all_caches():
             if cache.converter is not None:  # it gets its new content only when the webhook responds
                 cache.reset({}, revision)
-
-    async def _read_pages(self, prefix: str) -> AsyncIterator[Page]:
-        """All keys below a prefix. Every page is read at the first one's revision, so they fit together."""
-        page = await self._store.list(prefix, limit=PAGE)
-        yield page
-        while page.more and page.items:
-            next_key = page.items[-1].key + "\0"  # the smallest key after the last one
-            page = await self._store.list(prefix, start=next_key, limit=PAGE, revision=page.revision)
-            yield page
 
     def _apply_batch(self, batch: Batch) -> None:
         """Hand each change of etcd's watch to the caches of its resource."""
@@ -413,11 +405,12 @@ class Cacher:
         prefix = f"{PREFIX}{kind.storage_prefix}/"
         content = _NextContent(kind, cache)
         revision = 0
-        async for page in self._read_pages(prefix):
-            revision = page.revision
-            async for stored in paced(page.items):
-                key = stored.key.removeprefix(prefix)
-                content.add_item(Item(key, stored.value, stored.revision, stored.fault))
+        async with contextlib.aclosing(read_pages(self._store, prefix, PAGE)) as pages:
+            async for page in pages:
+                revision = page.revision
+                async for stored in paced(page.items):
+                    key = stored.key.removeprefix(prefix)
+                    content.add_item(Item(key, stored.value, stored.revision, stored.fault))
         # If `_replace_all_caches` ran meanwhile, the watch goes on from that list, and not from ours.
         if not _was_listed(cache):
             content.put_into_cache(revision)

@@ -19,10 +19,12 @@ Invariants:
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import posixpath
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from itertools import batched
 from typing import NamedTuple
 
 from apiserver.storage.interface import (
@@ -96,6 +98,10 @@ class EtcdStore:
     def _to_etcd_key(self, key: str) -> str:
         return key.replace(PREFIX, self._prefix, 1)
 
+    def _to_etcd_range(self, prefix: str, start: str) -> tuple[bytes, bytes]:
+        first_key = self._to_etcd_key(start or prefix).encode()
+        return first_key, _key_after_prefix(self._to_etcd_key(prefix).encode())
+
     def _from_etcd_key(self, etcd_key: str) -> str:
         return etcd_key.replace(self._prefix, PREFIX, 1)
 
@@ -121,13 +127,26 @@ class EtcdStore:
         return self._decrypt(response.kvs[0]).value
 
     async def list(self, prefix: str, *, start: str = "", limit: int = 0, revision: int = 0) -> Page:
-        first_key = self._to_etcd_key(start or prefix).encode()
-        end_key = _key_after_prefix(self._to_etcd_key(prefix).encode())
+        first_key, end_key = self._to_etcd_range(prefix, start)
         response = await _await_etcd(self._client.range(first_key, end_key, limit=limit, revision=revision))
         items = [self._decrypt_or_note_fault(pair) for pair in response.kvs]
         # The header has etcd's newest revision, even if we asked for an older one.
         revision = revision or int(response.header.revision)
         return Page(items, revision, int(response.count), response.header.cluster_id)
+
+    async def stream(
+        self, prefix: str, *, start: str, revision: int, size: int
+    ) -> AsyncGenerator[Sequence[Stored]]:
+        responses = self._client.range_stream(*self._to_etcd_range(prefix, start), revision=revision)
+        try:
+            async with contextlib.aclosing(responses):
+                async for response in responses:
+                    # etcd limits only the bytes of a response, so it can have many thousands of keys.
+                    for pairs in batched(response.kvs, size, strict=False):
+                        yield [self._decrypt_or_note_fault(pair) for pair in pairs]
+                        await asyncio.sleep(0)
+        except etcd.EtcdError as error:
+            raise _to_storage_error(error) from error
 
     async def watch(self, start: int) -> AsyncGenerator[Batch]:
         """The changes of all keys, also of those outside /registry/.

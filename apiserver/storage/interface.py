@@ -139,6 +139,11 @@ class Store(Protocol):
     async def list(self, prefix: str, *, start: str = "", limit: int = 0, revision: int = 0) -> Page:
         """The keys below `prefix` in order, beginning with `start`."""
 
+    def stream(
+        self, prefix: str, *, start: str, revision: int, size: int
+    ) -> AsyncGenerator[Sequence[Stored]]:
+        """The same keys from one request, in groups of 1 to `size`. An etcd before 3.7 raises Refused."""
+
     async def create(self, key: str, value: bytes, *, ttl: int = 0) -> Stored:
         """Write a new key. Raises KeyExists. `ttl` is in seconds; 0 means no expiry."""
 

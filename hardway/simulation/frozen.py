@@ -17,6 +17,7 @@ import subprocess
 import sys
 from collections.abc import AsyncGenerator, Sequence
 from dataclasses import dataclass
+from itertools import batched
 from pathlib import Path
 from typing import NoReturn
 
@@ -66,6 +67,13 @@ class FrozenStore:
             raise Compacted(revision)
         found = [self.keys[key] for key in sorted(self.keys) if key.startswith(prefix) and key >= start]
         return Page(found[: limit or None], self.revision, len(found))
+
+    async def stream(
+        self, prefix: str, *, start: str, revision: int, size: int
+    ) -> AsyncGenerator[Sequence[Stored]]:
+        page = await self.list(prefix, start=start, revision=revision)
+        for items in batched(page.items, size, strict=False):
+            yield items
 
     async def watch(self, start: int) -> AsyncGenerator[Batch]:
         yield Batch(self.revision)

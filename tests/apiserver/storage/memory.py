@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
+from itertools import batched
 
 from sortedcontainers import SortedDict
 
@@ -55,6 +56,13 @@ class MemoryStore:
         state = self._at(revision)
         found = [state[key] for key in state.irange(start or prefix) if key.startswith(prefix)]
         return Page(found[:limit] if limit else found, revision or self.revision, len(found), self.cluster_id)
+
+    async def stream(
+        self, prefix: str, *, start: str, revision: int, size: int
+    ) -> AsyncGenerator[Sequence[Stored]]:
+        page = await self.list(prefix, start=start, revision=revision)
+        for items in batched(page.items, size, strict=False):
+            yield items
 
     async def create(self, key: str, value: bytes, *, ttl: int = 0) -> Stored:
         self._check()
