@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from apimachinery.api import Container, PodSpec, PodStatus
 from apimachinery.objects import AnyObject
-from apimachinery.podresources import COMPUTE, Amounts, Part, add_to, stated_by
+from apimachinery.podresources import COMPUTE, Amounts, Part, add_to, pod_level, stated_by
 from apimachinery.quantity import ZERO
 
 GUARANTEED = "Guaranteed"
@@ -22,12 +22,16 @@ def qos_class(pod: AnyObject) -> str:
     return status.get("qosClass") or compute_qos_class(pod)
 
 
-def compute_qos_class(pod: AnyObject) -> str:
-    """The class that follows from the spec, which must have its defaults (`ComputePodQOS`)."""
+def compute_qos_class(pod: AnyObject, *, ignores_empty: bool = True) -> str:
+    """The class that follows from the spec, which must have its defaults (`ComputePodQOS`).
+
+    The pod's own resources hide those of its containers. Without `ignores_empty`, even `resources: {}` does.
+    """
     spec: PodSpec = pod.get("spec") or {}
     holders: list[PodSpec | Container]
-    if spec.get("resources") is not None:
-        holders = [spec]  # even `resources: {}` hides the containers, as in Kubernetes
+    has_own = spec.get("resources") is not None
+    if has_own and (pod_level(spec, "requests") or pod_level(spec, "limits") or not ignores_empty):
+        holders = [spec]
     else:
         holders = [*(spec.get("containers") or ()), *(spec.get("initContainers") or ())]
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 
 from apimachinery import field, meta
 from apimachinery import objects as o
@@ -14,19 +16,56 @@ from apimachinery.kinds.pod import resize
 from apimachinery.kinds.pod.annotations import copy_apparmor, validate_apparmor_pairs, validate_seccomp_pairs
 from apimachinery.kinds.pod.changes import revalidate, validate_update
 from apimachinery.kinds.pod.columns import COLUMNS, row_conditions
-from apimachinery.kinds.pod.defaults import GRACE_SECONDS, default_pod
+from apimachinery.kinds.pod.defaults import (
+    GRACE_SECONDS,
+    default_pod,
+    default_pod_resources,
+    default_pod_resources_early,
+)
 from apimachinery.kinds.pod.placement import join_label_keys
 from apimachinery.kinds.pod.spec import validate_pod
 from apimachinery.kinds.pod.status import new_status, pair_addresses, status_warnings, validate_status
 from apimachinery.kinds.pod.warnings import pod_warnings
 from apimachinery.objects import Object
+from apimachinery.qos import compute_qos_class
 from apimachinery.scheme import Kind, Strategy, UpdateRules
 
 
-def _prepare_create(pod: Pod) -> None:
-    pod["status"] = new_status(pod)
-    join_label_keys(spec_of(pod), o.labels(pod))
-    copy_apparmor(pod)
+@dataclass(frozen=True, slots=True)
+class ResourceRules:
+    """The steps that two fixes to pod-level resources have changed. Feature gates can turn each fix off."""
+
+    defaults_after_admission: bool = True
+    class_ignores_empty: bool = True
+
+    def default(self, pod: Pod) -> None:
+        default_pod(pod)
+        if not self.defaults_after_admission:
+            default_pod_resources_early(pod["spec"])
+
+    def prepare_create(self, pod: Pod) -> None:
+        if self.defaults_after_admission:
+            default_pod_resources(pod["spec"])
+        pod["status"] = new_status(pod, self._qos_class(pod))
+        join_label_keys(spec_of(pod), o.labels(pod))
+        copy_apparmor(pod)
+
+    def prepare_update(self, new: Object, old: Object) -> None:
+        """A client that does not know the pod's own resources does not remove them."""
+        if self.defaults_after_admission and "resources" not in new["spec"] and "resources" in old["spec"]:
+            new["spec"]["resources"] = copy.deepcopy(old["spec"]["resources"])
+
+    def prepare_resize(self, new: Object, old: Object) -> None:
+        resize.prepare_resize(new, old)
+        self.prepare_update(new, old)
+        if self.defaults_after_admission:
+            default_pod_resources(new["spec"])
+
+    def validate_resize(self, new: Pod, old: Pod) -> Iterator[Cause]:
+        return resize.validate_resize(new, old, self._qos_class(new))
+
+    def _qos_class(self, pod: Pod) -> str:
+        return compute_qos_class(pod, ignores_empty=self.class_ignores_empty)
 
 
 def _validate(pod: Pod) -> Iterator[Cause]:
@@ -58,7 +97,7 @@ def _status_prepare(new: Object, old: Object) -> None:
     status, stored = new.setdefault("status", {}), status_of(old)
     pair_addresses(status)
     # Old kubelets leave out fields that they do not know.
-    for name in ("qosClass", "observedGeneration"):
+    for name in ("qosClass", "observedGeneration", "resourceClaimStatuses", "extendedResourceClaimStatus"):
         if name in stored:
             status.setdefault(name, stored[name])
     seen = {item.get("type"): item.get("observedGeneration") for item in stored.get("conditions") or ()}
@@ -82,6 +121,28 @@ def _fields(pod: Pod) -> Mapping[str, str]:
         "status.podIPs": "",  # may be selected, but Kubernetes never sets it
         "status.nominatedNodeName": status.get("nominatedNodeName", ""),
     }
+
+
+def strategy(rules: ResourceRules) -> Strategy:
+    return Strategy(
+        default=rules.default,
+        prepare_create=rules.prepare_create,
+        prepare_update=rules.prepare_update,
+        validate=_validate,
+        revalidate=revalidate,
+        validate_update=validate_update,
+        status_prepare_update=_status_prepare,
+        status_keeps_metadata=("ownerReferences", "deletionTimestamp"),
+        status_validate_update=validate_status,
+        subresource_rules={
+            "ephemeralcontainers": UpdateRules(resize.prepare_ephemeral, resize.validate_ephemeral),
+            "resize": UpdateRules(rules.prepare_resize, rules.validate_resize),
+        },
+        warnings=_warnings,
+        status_warnings=status_warnings,
+        fields=_fields,
+        default_grace_seconds=GRACE_SECONDS,
+    )
 
 
 KINDS = (
@@ -108,23 +169,6 @@ KINDS = (
         ),
         columns=COLUMNS,
         row_conditions=row_conditions,
-        strategy=Strategy(
-            default=default_pod,
-            prepare_create=_prepare_create,
-            validate=_validate,
-            revalidate=revalidate,
-            validate_update=validate_update,
-            status_prepare_update=_status_prepare,
-            status_keeps_metadata=("ownerReferences", "deletionTimestamp"),
-            status_validate_update=validate_status,
-            subresource_rules={
-                "ephemeralcontainers": UpdateRules(resize.prepare_ephemeral, resize.validate_ephemeral),
-                "resize": UpdateRules(resize.prepare_resize, resize.validate_resize),
-            },
-            warnings=_warnings,
-            status_warnings=status_warnings,
-            fields=_fields,
-            default_grace_seconds=GRACE_SECONDS,
-        ),
+        strategy=strategy(ResourceRules()),
     ),
 )

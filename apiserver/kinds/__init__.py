@@ -124,6 +124,12 @@ def served_kinds(versions_turned_off: Collection[str]) -> Iterator[Kind]:
             continue
         if kind.kind == "Service" and not features.enabled("RelaxedServiceNameValidation"):
             yield replace(kind, name_rule="label-1035")
+        elif kind.kind == "Pod":
+            rules = pods.ResourceRules(
+                defaults_after_admission=features.enabled("PodLevelResourcesFixDefaulting"),
+                class_ignores_empty=features.enabled("PodLevelResourcesFixKubeletQOSClass"),
+            )
+            yield replace(kind, strategy=pods.strategy(rules))
         elif kind.kind == "HorizontalPodAutoscaler" and not features.enabled("HPAGeneration"):
             yield replace(kind, strategy=replace(kind.strategy, has_generation=False))
         else:

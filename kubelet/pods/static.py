@@ -14,7 +14,7 @@ from typing import Any, cast
 from apimachinery import errors, meta
 from apimachinery import objects as o
 from apimachinery.api import ObjectMeta, OwnerReference, Pod, PodStatus
-from apimachinery.kinds.pod.defaults import default_pod
+from apimachinery.kinds.pod.defaults import default_pod, default_pod_resources
 from apimachinery.kinds.pod.spec import validate_pod
 from apimachinery.kinds.pods import KINDS
 from apimachinery.podresources import containers_of
@@ -69,6 +69,7 @@ def static_pod(content: bytes, path: str, node: str, source: str = "file") -> tu
     }
     default_pod(cast(Pod, pod))
     spec = pod["spec"]
+    default_pod_resources(spec)
     spec |= {"nodeName": node, "tolerations": [*spec.get("tolerations", []), ANYWHERE]}
     _refuse_api_objects(spec)
     found = (*meta.validate_object_meta(pod, POD), *validate_pod(cast(Pod, pod)))

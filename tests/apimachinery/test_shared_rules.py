@@ -78,12 +78,13 @@ def test_what_a_pod_holds_during_a_resize(spec: Object, status: Object, held: st
     assert format_amounts(podresources.pod_requests(as_held)) == {"cpu": held}
 
 
-def test_empty_resources_of_the_pod_make_it_best_effort_for_quotas_too() -> None:
+def test_empty_resources_of_the_pod_do_not_change_its_class() -> None:
     spec = {"containers": [{"resources": {"requests": BOTH, "limits": BOTH}}]}
     assert qos.qos_class({"spec": spec}) == "Guaranteed"
     pod = {"spec": {**spec, "resources": {}}}
-    assert qos.qos_class(pod) == "BestEffort"
-    assert quota.in_scope({"spec": {"scopes": ["BestEffort"]}}, pod)
+    assert qos.qos_class(pod) == "Guaranteed"
+    assert not quota.in_scope({"spec": {"scopes": ["BestEffort"]}}, pod)
+    assert qos.compute_qos_class(pod, ignores_empty=False) == "BestEffort"
 
 
 def test_the_stored_class_wins() -> None:

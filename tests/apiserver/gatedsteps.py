@@ -262,6 +262,16 @@ NEWER_FIELDS = [
         '"bindMountOptions"',
         {"volumes": [{"name": "v"}], **_with_container(volumeMounts=[_NO_EXEC_MOUNT])},
     ),
+    _creating_pod(
+        "PodLevelResourcesFixDefaulting",
+        '"limits":{"cpu":"7"}',
+        {"resources": {"requests": {"cpu": "7"}}, **_with_container(resources={"limits": {"cpu": "1"}})},
+    ),
+    _creating_pod(
+        "PodLevelResourcesFixKubeletQOSClass",
+        "Burstable",
+        {"resources": {}, **_with_container(resources={"requests": {"cpu": "1"}})},
+    ),
     _creating("WorkloadWithJob", '"minCount"', JOBS, **_JOB, scheduling=_GANG),
     Probe(
         "NodeDeclaredFeatures",

@@ -24,7 +24,7 @@ from apimachinery.kinds.pod.context import CONTAINER_LISTS
 from apimachinery.kinds.pod.handlers import PROBES
 from apimachinery.kinds.pod.placement import PREFERRED
 from apimachinery.objects import AnyObject, Object
-from apimachinery.podresources import HUGE_PAGES, containers_of, supported_for_pods
+from apimachinery.podresources import HUGE_PAGES, containers_of, stated_by, supported_for_pods
 
 CONFIG_MODE = 0o644
 TOKEN_SECONDS = 3600
@@ -53,8 +53,6 @@ def default_pod(pod: Pod) -> None:
             if spec.get("hostNetwork"):
                 for port in container.get("ports") or ():
                     port.setdefault("hostPort", port.get("containerPort", 0))
-    if spec.get("resources"):
-        _default_pod_resources(spec)
 
 
 def default_template(template: PodTemplateSpec) -> None:
@@ -189,24 +187,51 @@ def _default_requests(container: Container) -> None:
             requests.setdefault(name, amount)
 
 
-def _default_pod_resources(spec: PodSpec) -> None:
-    """Set missing values in the pod's own resources: the sum of its containers, otherwise the limit.
+def default_pod_resources(spec: PodSpec) -> None:
+    """Set missing values in the pod's own resources. It runs after admission, which may add containers.
 
-    Upstream: `defaultHugePagePodLimits` and `defaultPodRequests`.
+    Upstream: `DefaultPodLevelResources`.
     """
-    resources = spec["resources"]
-    if not resources.get("limits") and not resources.get("requests"):
+    if not _has_own_resources(spec):
         return
-    # A pod that requests huge pages must state their limit too.
+    _default_huge_pages(spec)
+    _default_own_requests(spec)
+    # Without a limit, a container may use whatever is free. So the pod gets one only if they all have one.
+    sums = podresources.sum_of_containers(spec, "limits")
+    limits = {
+        name: str(max(sums[name], requested))
+        for name, requested in podresources.pod_level(spec, "requests").items()
+        if name in sums and all(name in stated_by(each, "limits") for each in containers_of(spec))
+    }
+    _fill(spec["resources"], "limits", limits)
+
+
+def default_pod_resources_early(spec: PodSpec) -> None:
+    """The rule without the gate PodLevelResourcesFixDefaulting. Only a pod with limits gets requests."""
+    if _has_own_resources(spec):
+        _default_huge_pages(spec)
+        if spec["resources"].get("limits"):
+            _default_own_requests(spec)
+
+
+def _has_own_resources(spec: PodSpec) -> bool:
+    resources = spec.get("resources") or {}
+    return bool(resources.get("limits") or resources.get("requests"))
+
+
+def _default_huge_pages(spec: PodSpec) -> None:
+    resources = spec["resources"]
     own_requests = resources.get("requests") or {}
     pages = _of_containers(spec, "limits", lambda name: name.startswith(HUGE_PAGES))
     _fill(resources, "limits", {name: text for name, text in pages.items() if name not in own_requests})
-    if limits := resources.get("limits"):
-        requested = _of_containers(spec, "requests", lambda name: name in podresources.COMPUTE)
-        _fill(resources, "requests", requested)
-        _fill(
-            resources, "requests", {name: text for name, text in limits.items() if supported_for_pods(name)}
-        )
+
+
+def _default_own_requests(spec: PodSpec) -> None:
+    """A missing request is the sum of the containers', otherwise the pod's limit."""
+    resources = spec["resources"]
+    limits = resources.get("limits") or {}
+    _fill(resources, "requests", _of_containers(spec, "requests", lambda name: name in podresources.COMPUTE))
+    _fill(resources, "requests", {name: text for name, text in limits.items() if supported_for_pods(name)})
 
 
 def _of_containers(spec: PodSpec, part: podresources.Part, wanted: Callable[[str], bool]) -> dict[str, str]:

@@ -19,7 +19,7 @@ from apimachinery.kinds.pod.context import CONTAINER_LISTS, ContainerList, Spec
 from apimachinery.kinds.pod.spec import validate_pod
 from apimachinery.objects import Object
 from apimachinery.podresources import COMPUTE
-from apimachinery.qos import compute_qos_class, qos_class
+from apimachinery.qos import qos_class
 
 _PARTS = ("requests", "limits")
 
@@ -89,24 +89,24 @@ def _names(spec: PodSpec, kind: ContainerList) -> list[str]:
     return [item.get("name", "") for item in spec.get(kind) or ()]
 
 
-def validate_resize(new: Pod, old: Pod) -> Iterator[Cause]:
-    """Upstream: `ValidatePodResize`."""
+def validate_resize(new: Pod, old: Pod, new_class: str) -> Iterator[Cause]:
+    """`new_class` is the QoS class that the new resources give. Upstream: `ValidatePodResize`."""
     if _is_mirror(old):
         yield field.forbidden("", "static pods cannot be resized")
         return
     if common.dig(old, "spec", "os", "name") == "windows":
         yield field.forbidden("", "windows pods cannot be resized")
         return
-    causes = list(_resize_causes(new, old))
+    causes = list(_resize_causes(new, old, new_class))
     yield from causes
     if not causes and _fixed(spec_of(new)) != _fixed(spec_of(old)):
         yield field.forbidden("spec", "only cpu and memory resources are mutable")
 
 
-def _resize_causes(new: Pod, old: Pod) -> Iterator[Cause]:
+def _resize_causes(new: Pod, old: Pod, new_class: str) -> Iterator[Cause]:
     yield from validate_pod(new)
     before = qos_class(old)
-    if before != compute_qos_class(new):
+    if before != new_class:
         yield field.invalid("spec", before, "Pod QOS Class may not change as a result of resizing")
     if not _node_resizes(old):
         yield field.forbidden("spec", "Pod running on node without support for resize")

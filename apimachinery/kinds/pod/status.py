@@ -14,7 +14,6 @@ from apimachinery.kinds.common import spec_of, status_of
 from apimachinery.kinds.pod import annotations as marks
 from apimachinery.kinds.pod import containerstatus
 from apimachinery.kinds.pod.context import Spec
-from apimachinery.qos import compute_qos_class
 
 _MAY_BE_UNUSUAL = re.compile(r":|\b0\d")  # without leading zeros, an IPv4 address has only one form
 _SYSTEM_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
@@ -26,8 +25,8 @@ _GATED: PodCondition = {
 }
 
 
-def new_status(pod: Pod) -> PodStatus:
-    status: PodStatus = {"phase": "Pending", "qosClass": compute_qos_class(pod)}
+def new_status(pod: Pod, qos_class: str) -> PodStatus:
+    status: PodStatus = {"phase": "Pending", "qosClass": qos_class}
     if spec_of(pod).get("schedulingGates"):
         created = common.dig(pod, "metadata", "creationTimestamp")
         status["conditions"] = [{**_GATED, "lastTransitionTime": created}]

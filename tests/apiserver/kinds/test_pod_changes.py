@@ -147,6 +147,9 @@ Prepare = Callable[[Object, Object], None]
 Check = Callable[[Object, Object], Iterable[Cause]]
 
 
+RESIZE = POD.strategy.rules_for("resize")
+
+
 def by_subresource(prepare: Prepare, check: Check, new: Object, old: Object) -> list[str]:
     stored = accepted(POD, old)
     sent = accepted(POD, new)
@@ -166,7 +169,7 @@ SIZES = {
 
 @pytest.mark.parametrize(("new", "expected"), SIZES.values(), ids=SIZES)
 def test_resizes(new: Object, expected: list[str]) -> None:
-    assert by_subresource(resize.prepare_resize, resize.validate_resize, new, ONE) == expected
+    assert by_subresource(RESIZE.prepare, RESIZE.validate, new, ONE) == expected
 
 
 def sized(name: str, cpu: str = "1", **members: Any) -> Object:
@@ -192,7 +195,7 @@ LISTS = {
 @pytest.mark.parametrize(("kind", "new", "old", "expected"), LISTS.values(), ids=LISTS)
 def test_resizes_of_lists(kind: str, new: list[Object], old: list[Object], expected: list[str]) -> None:
     sent, stored = ({**ONE, "spec": {**ONE["spec"], kind: each}} for each in (new, old))
-    assert by_subresource(resize.prepare_resize, resize.validate_resize, sent, stored) == expected
+    assert by_subresource(RESIZE.prepare, RESIZE.validate, sent, stored) == expected
 
 
 EPHEMERAL = {
@@ -315,3 +318,16 @@ UNCONFINED = {"type": "Unconfined"}
 def test_warnings_about_a_template(annotations: Object, given: Object, warnings: int) -> None:
     found = template_warnings(given | {"metadata": {"annotations": annotations}}, "template")
     assert [text.partition(".")[0] for text in found] == ["template"] * warnings
+
+
+@pytest.mark.parametrize(
+    "status",
+    [
+        {"resourceClaimStatuses": [{"name": "a"}]},
+        {"extendedResourceClaimStatus": {"resourceClaimName": "a", "requestMappings": []}},
+    ],
+)
+def test_a_status_without_the_names_of_claims_keeps_them(status: Object) -> None:
+    new = pod() | {"status": {"phase": "Running"}}
+    POD.strategy.status_prepare_update(new, pod() | {"status": status})
+    assert new["status"] == {"phase": "Running", **status}

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import copy
+
 import pytest
 
 from apimachinery.objects import Object
-from tests.apiserver.kinds.helpers import wrong
+from tests.apiserver.kinds.helpers import accepted, wrong
 from tests.apiserver.kinds.podparts import POD, container, pod
 
 PAGES = "hugepages-2Mi"
@@ -28,7 +30,8 @@ def pages(amount: str, name: str = PAGES) -> Object:
         (cpu("2", "2"), cpu("1", "3"), [f"containers[{at}][cpu].limits Invalid" for at in (0, 1)]),
         (pages("4Mi"), pages("2Mi"), []),
         ({"requests": {"cpu": "1"}}, pages("2Mi"), []),
-        ({"requests": {"cpu": "1", PAGES: "4Mi"}}, pages("2Mi"), ["limits Required"]),
+        ({"requests": {"cpu": "1", PAGES: "4Mi"}}, pages("2Mi"), []),
+        ({"requests": {"cpu": "1", PAGES: "4Mi"}}, {}, ["limits Required"]),
         (pages("2Mi"), pages("2Mi"), [f"limits[{PAGES}] Invalid", f"requests[{PAGES}] Invalid"]),
         (cpu("1", "1"), {"limits": {"ephemeral-storage": "1"}}, []),
         ({"requests": {"ephemeral-storage": "1"}}, {}, ["requests[ephemeral-storage] NotSupported"]),
@@ -76,3 +79,35 @@ def test_a_container_uses_each_request_of_a_claim_once(requests: list[str], expe
 )
 def test_a_claim_has_a_name_and_one_source(claims: list[Object], expected: str) -> None:
     assert wrong(POD, pod(resourceClaims=claims)) == [f"spec.resourceClaims{expected}"]
+
+
+def only(part: str, amount: str) -> Object:
+    return {part: {"cpu": amount}}
+
+
+@pytest.mark.parametrize(
+    ("of_pod", "of_containers", "expected"),
+    [
+        (only("limits", "4"), [{}], cpu("4", "4")),
+        (only("limits", "4"), [only("requests", "1"), {}], cpu("1", "4")),
+        (only("requests", "2"), [cpu("1", "2"), cpu("1", "3")], cpu("2", "5")),
+        (only("requests", "9"), [cpu("1", "2"), cpu("1", "3")], cpu("9", "9")),
+        (only("requests", "2"), [cpu("1", "2"), {}], only("requests", "2")),
+        (only("requests", "2"), [{"requests": {"memory": "1"}}], {"requests": {"cpu": "2", "memory": "1"}}),
+        ({}, [cpu("1", "2")], {}),
+    ],
+)
+def test_defaults_of_the_pod(of_pod: Object, of_containers: list[Object], expected: Object) -> None:
+    containers = (container(name=f"c{at}", resources=each) for at, each in enumerate(of_containers))
+    given = pod(*containers, resources=of_pod)
+    assert wrong(POD, given) == []
+    assert accepted(POD, given)["spec"]["resources"] == expected
+
+
+@pytest.mark.parametrize("subresource", ["", "resize"])
+def test_an_update_without_the_resources_of_the_pod_keeps_them(subresource: str) -> None:
+    old = accepted(POD, pod(container(), resources=cpu("1", "2")))
+    new = copy.deepcopy(old)
+    del new["spec"]["resources"]
+    POD.strategy.rules_for(subresource).prepare(new, old)
+    assert new["spec"] == old["spec"]

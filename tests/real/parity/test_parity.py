@@ -12,7 +12,7 @@ from collections.abc import Callable
 
 import pytest
 
-from apimachinery.kinds.pod.defaults import default_pod
+from apimachinery.kinds.pod.defaults import default_pod, default_pod_resources
 from tests.kubelet.conftest import in_memory, play
 from tests.kubelet.world import NODE, World
 from tests.programs.identity import assert_real_kubelet
@@ -93,6 +93,7 @@ def test_on_a_simulated_runtime(play: Callable[..., None], scenario: Scenario) -
     pod = json.loads(json.dumps(scenario.pod("worker-0")).replace(tables.FOREVER, "sleep"))
     pod["metadata"] |= {"namespace": SPACE, "generation": 1}
     default_pod(pod)
+    default_pod_resources(pod["spec"])
 
     async def played(world: World) -> None:
         def events() -> list[dict[str, object]]:
