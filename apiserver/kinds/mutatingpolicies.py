@@ -99,16 +99,15 @@ _BINDING = reserving_static_names(
 
 
 def _kinds(version: str) -> Iterator[Kind]:
-    """Both kinds in one version. They are stored as v1beta1, which older servers can read."""
+    """Both kinds in one version. They are stored as v1; releases up to 0.10 stored them as v1beta1."""
     shared: dict[str, Any] = {
         "group": GROUP,
         "version": version,
         "namespaced": False,
         "categories": ("api-extensions",),
-        "stored_version": "admissionregistration.k8s.io/v1beta1",
-        "to_storage": _in("v1beta1"),
-        "from_storage": _in(version),
     }
+    if version != "v1":
+        shared |= {"stored_version": f"{GROUP}/v1", "to_storage": _in("v1"), "from_storage": _in(version)}
     yield Kind(
         kind="MutatingAdmissionPolicy",
         resource="mutatingadmissionpolicies",

@@ -27,6 +27,14 @@ Virtual = Mapping[tuple[str, str, str], VerbHandlers]
 DEPRECATED = {
     ("", "v1", "componentstatuses"): "v1 ComponentStatus is deprecated in v1.19+",
     ("", "v1", "endpoints"): "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",
+    **{
+        (kind.group, kind.version, kind.resource): (
+            f"{kind.api_version} {kind.kind} is deprecated in v1.37+, unavailable in v1.40+; "
+            f"use {kind.stored_version} {kind.kind}"
+        )
+        for kind in SCHEME
+        if kind.api_version == "admissionregistration.k8s.io/v1beta1"
+    },
 }
 """The warnings for clients of deprecated resources."""
 

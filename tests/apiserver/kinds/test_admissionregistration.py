@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from apiserver.storage import codec, entries
 from tests.apiserver.kinds.helpers import kind_of, made, wrong, wrong_update
 
 GROUP = "admissionregistration.k8s.io"
@@ -217,10 +218,12 @@ def test_mutating_policies(spec: dict[str, Any], expected: list[str]) -> None:
 
 def test_mutating_policies_are_stored_in_one_version() -> None:
     old = kind_of(GROUP, "mutatingadmissionpolicies", "v1beta1")
-    assert MUTATING.to_storage and MUTATING.from_storage and old.from_storage
-    stored = MUTATING.to_storage(made(MUTATING))
-    assert MUTATING.from_storage(stored)["apiVersion"] == f"{GROUP}/v1"
-    assert old.from_storage(stored) == made(old)
+    assert old.to_storage and old.to_storage(made(old)) == made(MUTATING)
+    for written in (MUTATING, old):  # releases up to 0.10 stored v1beta1
+        value = codec.to_storage(made(written, spec={"failurePolicy": "Ignore"}))
+        for kind in (MUTATING, old):
+            read = entries.decode_stored(kind, value, 1)
+            assert (read["apiVersion"], read["spec"]["failurePolicy"]) == (kind.api_version, "Ignore")
 
 
 def test_conditions_of_a_status() -> None:
