@@ -198,15 +198,15 @@ def validate_finalizers(names: Sequence[str], path: str) -> Iterator[Cause]:
 
 def validate_owner_references(refs: Sequence[Mapping[str, Any]], path: str) -> Iterator[Cause]:
     controller = ""
-    for ref in refs:
-        api_version = str(ref.get("apiVersion", ""))
-        if not api_version.rpartition("/")[2] or api_version.count("/") > 1:
-            yield field.invalid(f"{path}.apiVersion", api_version, "version must not be empty")
-        for name in ("kind", "name", "uid"):
+    for at, ref in enumerate(refs):
+        here, api_version = f"{path}[{at}]", str(ref.get("apiVersion", ""))
+        if api_version.endswith("/") or api_version.count("/") > 1:
+            yield field.invalid(f"{here}.apiVersion", api_version, "must be <group>/<version> or <version>")
+        for name in ("apiVersion", "kind", "name", "uid"):
             if not ref.get(name):
-                yield field.invalid(f"{path}.{name}", ref.get(name, ""), "must not be empty")
+                yield field.required(f"{here}.{name}", "must not be empty")
         if api_version == "v1" and ref.get("kind") == "Event":
-            yield field.invalid(path, dict(ref), "/v1, Kind=Event is disallowed from being an owner")
+            yield field.invalid(here, dict(ref), "/v1, Kind=Event is disallowed from being an owner")
         if not ref.get("controller"):
             continue
         if controller:

@@ -139,8 +139,8 @@ def _validate_update(new: Object, old: Object) -> Iterator[Cause]:
         detail = 'node updates may not change podCIDR except from "" to valid'
         yield field.forbidden("spec.podCIDRs", detail)
     if before.get("providerID") and before["providerID"] != after.get("providerID"):
-        detail = 'node updates may not change providerID except from "" to valid'
-        yield field.forbidden("spec.providerID", detail)
+        change = "modified" if after.get("providerID") else "cleared"
+        yield field.invalid("spec.providerID", None, f"field cannot be {change} once set")
     if (before.get("externalID") or "") != (after.get("externalID") or ""):
         yield field.forbidden("spec.externalID", "may not be updated")
 

@@ -113,7 +113,7 @@ def _binding_rules(kinds: tuple[str, ...]) -> Callable[[Object], Iterator[Cause]
 
 def _validate_binding_update(new: Object, old: Object) -> Iterator[Cause]:
     if new.get("roleRef") != old.get("roleRef"):
-        yield field.invalid("roleRef", new.get("roleRef"), "cannot change roleRef")
+        yield field.immutable("roleRef", new.get("roleRef"))
 
 
 def _role_cell(binding: Object) -> str:

@@ -20,21 +20,7 @@ from apimachinery.scheme import Kind, Scale, Strategy
 from apiserver.kinds import workloads
 from componentbase import features
 
-_MUTABLE = (
-    "minReadySeconds",
-    "ordinals",
-    "persistentVolumeClaimRetentionPolicy",
-    "replicas",
-    "revisionHistoryLimit",
-    "template",
-    "updateStrategy",
-)
-_UPDATE_RULE = (
-    "updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', 'updateStrategy', "
-    "'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden"
-)
-
-
+_IMMUTABLE = ("selector", "volumeClaimTemplates", "serviceName", "podManagementPolicy")
 _BOUNDED = ("readyReplicas", "currentReplicas", "updatedReplicas", "availableReplicas")
 
 
@@ -125,9 +111,8 @@ def _template(spec: Mapping[str, Any]) -> PodTemplateSpec:
 
 
 def _only_mutable(new: Object, old: Object) -> Iterator[Cause]:
-    fresh, stored = spec_of(new), spec_of(old)
-    if any(fresh.get(key) != stored.get(key) for key in {*fresh, *stored} if key not in _MUTABLE):
-        yield field.forbidden("spec", _UPDATE_RULE)
+    for name in _IMMUTABLE:
+        yield from common.immutable(f"spec.{name}", spec_of(new).get(name), spec_of(old).get(name))
 
 
 def _warnings(new: Object, old: Object | None) -> Iterator[str]:

@@ -8,7 +8,7 @@ from typing import Any
 
 from apimachinery import field
 from apimachinery.errors import Cause
-from apimachinery.kinds import checks, common
+from apimachinery.kinds import common
 
 STATUSES = ("False", "True", "Unknown")
 MAX_REASON, MAX_MESSAGE = 1024, 32768
@@ -22,22 +22,24 @@ _REASON_TEXT = (
 
 
 def validate(conditions: Sequence[Mapping[str, Any]], path: str) -> Iterator[Cause]:
-    yield from common.unique(path, "type", conditions)
+    duplicates = field.duplicate_indexes(condition.get("type", "") for condition in conditions)
     for at, condition in enumerate(conditions):
+        if at in duplicates:
+            yield field.duplicate(f"{path}[{at}]", condition.get("type", ""))
         yield from _condition(condition, f"{path}[{at}]")
 
 
 def _condition(condition: Mapping[str, Any], path: str) -> Iterator[Cause]:
-    yield from common.qualified(f"{path}.type", condition.get("type") or "")
-    yield from checks.supported(f"{path}.status", condition.get("status") or "", STATUSES)
+    yield from common.required(f"{path}.type", condition.get("type"), common.qualified)
+    yield from common.one_of(f"{path}.status", condition.get("status"), STATUSES)
     generation = condition.get("observedGeneration") or 0
     if generation < 0:
         yield field.invalid(f"{path}.observedGeneration", generation, "must be greater than or equal to zero")
     if not condition.get("lastTransitionTime"):
-        yield field.required(f"{path}.lastTransitionTime", "must be set")
+        yield field.required(f"{path}.lastTransitionTime")
     reason = condition.get("reason") or ""
     if not reason:
-        yield field.required(f"{path}.reason", "must be set")
+        yield field.required(f"{path}.reason")
     elif not re.fullmatch(_REASON, reason):
         yield field.invalid(f"{path}.reason", reason, _REASON_TEXT)
     for name, limit in (("reason", MAX_REASON), ("message", MAX_MESSAGE)):

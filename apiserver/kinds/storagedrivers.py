@@ -166,6 +166,7 @@ CSI_NODE = Kind(
     kind="CSINode",
     resource="csinodes",
     namespaced=False,
+    subresources=("status",),  # its only field is behind the gate CSIVolumeHealth
     returns_deleted=True,
     columns=(
         common.NAME,
@@ -173,6 +174,8 @@ CSI_NODE = Kind(
         common.AGE,
     ),
     strategy=Strategy(
+        prepare_create=common.drop_status,
+        status_keeps_metadata=common.USER_METADATA,
         validate=_validate_node,
         validate_update=_validate_node_update,
         has_generation=False,

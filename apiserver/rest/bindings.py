@@ -9,6 +9,7 @@ from apimachinery import objects as o
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.pod.annotations import validate_annotations, validate_changes
+from apimachinery.kinds.pod.defaults import drop_removed_annotations
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Scheme
 from apiserver.registry.call import Call
@@ -60,6 +61,8 @@ def _bound(unbound: Object, binding: Object, now: float) -> Object:
     for name in ("labels", "annotations"):
         if added := binding["metadata"].get(name):
             pod["metadata"][name] = pod["metadata"].get(name, {}) | added
+    if binding["metadata"].get("annotations"):
+        drop_removed_annotations(pod["metadata"])
     status = pod["status"]
     if features.enabled("ClearingNominatedNodeNameAfterBinding"):
         status.pop("nominatedNodeName", None)

@@ -168,7 +168,10 @@ def spend(pod: str, now: float) -> Callable[[Object], Awaitable[Object]]:
             raise processing(name)
         if len(status.get("disruptedPods") or ()) > MAX_DISRUPTED:
             why = "DisruptedPods map too big - too many evictions not confirmed by PDB controller"
-            raise errors.forbidden("policy", "poddisruptionbudget", name, why)
+            error = errors.forbidden("policy", "poddisruptionbudget", name, why)
+            cause = f"The disruption budget {name} has too many unconfirmed evictions"
+            error.status["details"]["causes"] = [{"reason": "DisruptionBudget", "message": cause}]
+            raise error
         if allowed <= 0:
             raise refused(f"The disruption budget {name} {_explain_refusal(budget)}")
         status["disruptionsAllowed"] = allowed - 1

@@ -19,10 +19,8 @@ def validate(review: Mapping[str, Any], namespace: str, *, own: bool) -> Iterato
     """
     spec = review.get("spec") or {}
     resource, other = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
-    if resource is not None and other is not None:
-        yield field.invalid(_OTHER, other, "cannot be specified in combination with resourceAttributes")
-    elif resource is None and other is None:
-        yield field.invalid(_PLACES, None, _ONE)
+    if (resource is None) == (other is None):
+        yield field.invalid("spec", other, _ONE)
     if not own and not spec.get("user") and not spec.get("groups"):
         yield field.invalid("spec.user", "", "at least one of user or group must be specified")
     for name, rule in (("fieldSelector", _field), ("labelSelector", selectors.validate_expression)):

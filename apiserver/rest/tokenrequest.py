@@ -68,7 +68,11 @@ class TokenRequests(VirtualResource):
         obj["spec"].setdefault("audiences", self._audiences)
         obj.pop("status", None)
         complete(self.kind, obj)
-        if causes := list(checks.token_seconds("spec.expirationSeconds", obj["spec"]["expirationSeconds"])):
+        causes = list(checks.token_seconds("spec.expirationSeconds", obj["spec"]["expirationSeconds"]))
+        if attestations := obj["spec"].get("attestations"):
+            why = "needs the feature gate APIServerWebhookAuthenticationToken, which is not supported"
+            causes.append(field.invalid("spec.attestations", attestations, why))
+        if causes:
             raise errors.invalid("authentication.k8s.io", "TokenRequest", "", causes)
 
     async def create(self, call: Call, obj: Object) -> Object:

@@ -125,7 +125,8 @@ def test_good_metadata_has_no_causes() -> None:
             'metadata.name: Invalid value: "Web": a lowercase RFC 1123 subdomain must consist',
         ),
         (pod(name="a/b"), ROLE, "metadata.name: Invalid value: \"a/b\": may not contain '/'"),
-        (pod(ownerReferences=[{}]), POD, 'metadata.ownerReferences.apiVersion: Invalid value: ""'),
+        (pod(ownerReferences=[{}]), POD, "metadata.ownerReferences[0].apiVersion: Required value"),
+        (pod(ownerReferences=[{"apiVersion": "a/"}]), POD, '[0].apiVersion: Invalid value: "a/"'),
     ],
 )
 def test_bad_metadata(obj: dict[str, Any], kind: Kind, expected: str) -> None:

@@ -20,6 +20,7 @@ from apimachinery.kinds import checks, common
 _HEALTH = ("Healthy", "Unhealthy", "Unknown")
 _MAX_HEALTH_MESSAGE = 1024
 _MAX_IMAGE_REF = 256
+_MAX_UID = 2**32 - 1  # an image may name any user, while a spec is limited to 31 bits
 
 
 def validate_containers(status: PodStatus, spec: PodSpec) -> Iterator[Cause]:
@@ -46,7 +47,8 @@ def _linux_user(user: LinuxContainerUser, spec: PodSpec, path: str) -> Iterator[
     if spec.get("os", {}).get("name") == "windows":
         yield field.forbidden(path, "cannot be set for a windows pod")
         return
-    yield from checks.user_or_group(f"{path}.uid", user.get("uid"))
+    if not 0 <= user.get("uid", 0) <= _MAX_UID:
+        yield field.invalid(f"{path}.uid", user["uid"], checks.between(0, _MAX_UID))
     yield from checks.user_or_group(f"{path}.gid", user.get("gid"))
     for at, group in enumerate(user.get("supplementalGroups", ())):
         yield from checks.user_or_group(f"{path}.supplementalGroups[{at}]", group)

@@ -161,7 +161,7 @@ def validate_host_users(spec: Spec, path: str) -> Iterator[Cause]:
 def validate_shared_processes(spec: Spec, path: str) -> Iterator[Cause]:
     if spec.get("shareProcessNamespace") and spec.get("hostPID"):
         detail = "ShareProcessNamespace and HostPID cannot both be enabled"
-        yield field.invalid(f"{path}.securityContext.shareProcessNamespace", True, detail)
+        yield field.invalid(f"{path}.shareProcessNamespace", True, detail)
 
 
 def profile_of(owner: Spec, name: str) -> Any:

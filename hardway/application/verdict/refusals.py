@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import re
 from typing import Any, NamedTuple
 
 from apimachinery import objects as o
@@ -23,8 +22,13 @@ from hardway.why.chain import Ref
 
 MAX_MESSAGE = 400  # characters; an API error may quote a whole pod template
 MAX_FIELDS = 5  # the most fields that a finding lists
-IMMUTABLE = ("immutable", "Forbidden", "forbidden: only", "may not change", "cannot change")
-ONLY_THESE_FIELDS = "updates to statefulset spec for fields other than"  # followed by the mutable fields
+IMMUTABLE = ("immutable", "Forbidden", "forbidden: only", "may not change", "cannot be modified")
+FIXED_IN_STATEFUL_SET = (
+    "spec.podManagementPolicy",
+    "spec.selector",
+    "spec.serviceName",
+    "spec.volumeClaimTemplates",
+)
 KEEP = "Keep the old value."
 DELETE = (
     "plan an outage, and delete the workload first with `--cascade=foreground`, which waits for its pods."
@@ -77,7 +81,7 @@ def cause_of(refusal: Refusal) -> Cause:
     if len(text) > MAX_MESSAGE:
         text = f"{text[: MAX_MESSAGE // 2]} … {text[-MAX_MESSAGE // 2 :]}"
     field, changes = refusal.field, _refused_changes(refusal)
-    if ONLY_THESE_FIELDS in refusal.message and changes:
+    if _changes_fixed_field(refusal) and changes:
         field = next(iter(changes))
         text += f". The manifest changes {', '.join(f'`{path}`' for path in list(changes)[:MAX_FIELDS])}."
     change, remedy = _advice(refusal)
@@ -92,17 +96,20 @@ def _refused_changes(refusal: Refusal) -> dict[str, Any]:
     if refusal.old_manifest is None or not refusal.field:
         return {}
     changes = merge.differences(refusal.old_manifest, refusal.obj)
-    changes = {path: value for path, value in changes.items() if _is_within(path, refusal.field)}
-    if ONLY_THESE_FIELDS not in refusal.message:
-        return changes
-    mutable = [f"spec.{name}" for name in re.findall(r"'(\w+)'", refusal.message)]
+    if not _changes_fixed_field(refusal):
+        return {path: value for path, value in changes.items() if _is_within(path, refusal.field)}
     live = merge.differences(refusal.stored, refusal.obj)  # a manifest may just spell out a default
     return {
         path: value
         for path, value in changes.items()
         if any(_is_within(each, path) for each in live)
-        and not any(_is_within(path, each) for each in mutable)
+        and any(_is_within(path, each) for each in FIXED_IN_STATEFUL_SET)
     }
+
+
+def _changes_fixed_field(refusal: Refusal) -> bool:
+    is_fixed = refusal.field in FIXED_IN_STATEFUL_SET and "immutable" in refusal.message
+    return is_fixed and refusal.obj["kind"] == "StatefulSet"
 
 
 def _is_within(path: str, field: str) -> bool:

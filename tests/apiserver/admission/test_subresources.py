@@ -170,7 +170,12 @@ def test_a_dry_run_eviction_spends_no_budget(tmp_path: Path) -> None:
             await api.ok("POST", budgets, budget)
             status = {"disruptionsAllowed": 1, "currentHealthy": 2, "desiredHealthy": 1, "expectedPods": 2}
             status["observedGeneration"] = 1
-            await api.ok("PATCH", f"{budgets}/b/status", {"status": status}, headers=MERGE)
+            pending = {f"p{at}": "2026-01-01T00:00:00Z" for at in range(2001)}
+            crowded = {"status": status | {"disruptedPods": pending}}
+            await api.ok("PATCH", f"{budgets}/b/status", crowded, headers=MERGE)
+            refusal = await api.fails(403, "Forbidden", "POST", f"{PODS}/p/eviction", EVICTION)
+            assert [cause["reason"] for cause in refusal["details"]["causes"]] == ["DisruptionBudget"]
+            await api.ok("PATCH", f"{budgets}/b/status", {"status": {"disruptedPods": None}}, headers=MERGE)
             await api.ok("POST", f"{PODS}/p/eviction?dryRun=All", EVICTION)
             assert (await api.ok("GET", f"{budgets}/b"))["status"]["disruptionsAllowed"] == 1
             await api.ok("POST", f"{PODS}/p/eviction", EVICTION)

@@ -50,6 +50,8 @@ async def use(api: Harness) -> None:
     given = response.json()
     assert "requested expiration of 10000 seconds shortened to 7200" in response.headers["warning"]
     assert given["spec"]["expirationSeconds"] == 7200
+    attested = {"spec": {"attestations": {"admissionReviewAPIGroups": ["apps"]}}}
+    await api.fails(422, "Invalid", "POST", f"{ACCOUNTS}/default/token", attested)
     review = {"spec": {"token": given["status"]["token"]}}
     found = await api.ok("POST", "/apis/authentication.k8s.io/v1/tokenreviews", review)
     assert found["status"]["user"]["username"] == "system:serviceaccount:default:default"

@@ -29,7 +29,7 @@ def service_cidr(*cidrs: str) -> Object:
         (None, node(IPV4, OTHER_IPV4), "podCIDRs Invalid"),
         (node(providerID="a"), node(IPV4, providerID="a"), ""),
         (node(IPV4), node(IPV4, providerID="a"), ""),
-        (node(IPV4, providerID="a"), node(IPV4, IPV6), "podCIDRs Forbidden, providerID Forbidden"),
+        (node(IPV4, providerID="a"), node(IPV4, IPV6), "podCIDRs Forbidden, providerID Invalid"),
         (None, service_cidr(IPV6.upper()), "cidrs[0] Invalid"),
         (None, service_cidr(IPV4, IPV6, "third"), "cidrs Invalid"),
         (service_cidr(IPV4), service_cidr(IPV4, IPV6), ""),

@@ -20,7 +20,8 @@ def devices(name: str, *health: Object) -> Object:
 @pytest.mark.parametrize(
     ("status", "expected"),
     [
-        ({"user": {"linux": {"uid": 0, "gid": 2**31 - 1}}}, ""),
+        ({"user": {"linux": {"uid": 2**32 - 1, "gid": 2**31 - 1}}}, ""),
+        ({"user": {"linux": {"uid": 2**32, "gid": 2**31}}}, "user.linux.gid Invalid, user.linux.uid Invalid"),
         ({"user": {"linux": {"uid": -1, "gid": -1}}}, "user.linux.gid Invalid, user.linux.uid Invalid"),
         ({"user": {"linux": {"supplementalGroups": [2**31]}}}, "user.linux.supplementalGroups[0] Invalid"),
         (devices("cpu", HEALTHY), ""),

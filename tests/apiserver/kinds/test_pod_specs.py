@@ -116,7 +116,7 @@ SECURITY: Rows = {
     "host namespaces with users of its own": (pod(hostUsers=False, hostPID=True), ["spec.HostPID Forbidden"]),
     "processes shared with the host's": (
         pod(hostPID=True, shareProcessNamespace=True),
-        ["spec.securityContext.shareProcessNamespace Invalid"],
+        ["spec.shareProcessNamespace Invalid"],
     ),
     "Linux settings on Windows": (pod(os={"name": "windows"}, hostPID=True), ["spec.hostPID Forbidden"]),
     "Windows settings on Linux": (

@@ -156,7 +156,7 @@ def test_bindings() -> None:
     everywhere = made(CLUSTER_BINDING, roleRef=reference, subjects=homeless["subjects"])
     assert causes(CLUSTER_BINDING, everywhere) == ["subjects[0].namespace: Required value"]
     other = made(BINDING, roleRef={"kind": "ClusterRole", "name": "edit"})
-    assert "cannot change roleRef" in update_causes(BINDING, other, obj)[0]
+    assert "field is immutable" in update_causes(BINDING, other, obj)[0]
     row = cells(BINDING, {**obj, "subjects": [{"kind": "ServiceAccount", "name": "a", "namespace": "n"}]})
     assert (row["Role"], row["ServiceAccounts"]) == ("ClusterRole/view", "n/a")
 

@@ -58,7 +58,10 @@ def test_other_defaults() -> None:
         STATEFUL_SET, workload(STATEFUL_SET, volumeClaimTemplates=[{"metadata": {"name": "d"}}])
     )["spec"]
     assert states["podManagementPolicy"] == "OrderedReady"
-    assert states["updateStrategy"] == {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}}
+    assert states["updateStrategy"] == {
+        "type": "RollingUpdate",
+        "rollingUpdate": {"partition": 0, "maxUnavailable": 1},
+    }
     assert states["volumeClaimTemplates"][0]["spec"]["volumeMode"] == "Filesystem"
     old = accepted(CONTROLLER, made(CONTROLLER, spec={"template": template()}))
     assert old["spec"]["selector"] == {"app": "web"} and old["metadata"]["labels"] == {"app": "web"}
@@ -128,7 +131,9 @@ def test_stateful_sets_change_only_in_part() -> None:
     new["spec"]["replicas"] = 5
     assert update_causes(STATEFUL_SET, new, old) == []
     new["spec"]["serviceName"] = "b"
-    assert "updates to statefulset spec for fields other than" in update_causes(STATEFUL_SET, new, old)[0]
+    assert update_causes(STATEFUL_SET, new, old) == [
+        'spec.serviceName: Invalid value: "b": field is immutable'
+    ]
 
 
 def test_a_claim_template_is_a_volume_of_the_template() -> None:

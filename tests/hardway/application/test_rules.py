@@ -382,8 +382,9 @@ def test_the_run_applies_the_advised_workaround_only_if_it_is_accepted(
 
 
 def test_the_refusal_of_a_stateful_set_names_only_immutable_fields_that_really_change() -> None:
-    message = f"Forbidden: {refusals.ONLY_THESE_FIELDS} 'replicas' are forbidden"
-    refused = refusal("StatefulSet", message, replicas=5, podManagementPolicy="OrderedReady", serviceName="b")
+    message = 'spec.serviceName: Invalid value: "b": field is immutable'
+    changes: dict[str, Any] = {"replicas": 5, "podManagementPolicy": "OrderedReady", "serviceName": "b"}
+    refused = refusal("StatefulSet", message, "spec.serviceName", **changes)
     cause = refusals.cause_of(
         refused._replace(stored=refusal("StatefulSet", podManagementPolicy="OrderedReady").obj)
     )
@@ -391,7 +392,7 @@ def test_the_refusal_of_a_stateful_set_names_only_immutable_fields_that_really_c
         "spec.serviceName",
         f"{message}. The manifest changes `spec.serviceName`.",
     )
-    assert refusals.cause_of(refusal("StatefulSet", message)).text == message
+    assert refusals.cause_of(refusal("StatefulSet", message, "spec.serviceName")).text == message
 
 
 @pytest.mark.parametrize(
