@@ -9,6 +9,7 @@ from pathlib import Path
 import yaml
 
 from apimachinery import quantity
+from componentbase.version import minor_of
 from deploy.access import logs
 from deploy.advice import kubectl
 from hardway.labs.check import history
@@ -58,15 +59,16 @@ def drained(work: Work, node: str, deployment: str) -> Observations:
             yield Problem(text, may_pass="deletionTimestamp" in metadata)
 
 
-def rolled_back(work: Work, version: str) -> Observations:
-    """Check in the daemons' logs that the rollback to `version` used the right order and caused no outage."""
+def rolled_back(work: Work) -> Observations:
+    """Check in the daemons' logs that the rollback to patch release 0 had the right order and no outage."""
     events: list[history.DaemonEvent] = []
     for unit in (*history.CONTROL_PLANE, "kubelet"):
         for host in work.hosts_of(unit):
             for log in (unit, SUPERVISOR):
                 events += history.daemon_events(host.name, unit, _log(work, host.name, log))
     controllers = len(work.hosts_of(history.API_SERVER))
-    if problem := history.rollback_problem(events, controllers, tuple(map(int, version.split(".")))):
+    target = (1, minor_of(work.plan.topology.release), 0)
+    if problem := history.rollback_problem(events, controllers, target):
         yield Problem(problem, 'To try again, repeat the steps "One at a time" and "The other daemons"')
     else:
         yield None
