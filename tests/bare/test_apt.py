@@ -60,6 +60,7 @@ def test_each_kubeadm_has_a_kubelet_if_we_can_emulate_it(repositories: apt.Repos
     assert sorted(file.stem for file in repositories.folder.iterdir()) == [
         *("kubeadm_1.33.1", "kubeadm_1.35.4", "kubeadm_1.36.2"),
         *("kubelet_1.34.0", "kubelet_1.35.0", "kubelet_1.35.4", "kubelet_1.36.0", "kubelet_1.36.2"),
+        *(f"kubelet_1.{minor}.0" for minor in version.MINORS if minor > 36),
     ]
     for absent in (URL + "kubeadm_1.36.2.deb", URL + "..", URL.replace("35", "3") + "Release", "/"):
         assert repositories.find(absent) is None
@@ -125,7 +126,8 @@ def test_the_kubelet_package_has_its_service(tmp_path: Path, repositories: apt.R
     [
         ("kube-apiserver:v1.34.12", "v1.34.12"),
         ("kube-proxy:v1.35.0-rc.1", "v1.35.0-rc.1"),
-        ("kube-scheduler:v1.37.0", None),
+        ("kube-scheduler:v1.37.0", "v1.37.0"),
+        ("kube-scheduler:v1.99.0", None),
         ("kube-scheduler:latest", None),
         ("library/busybox:1.36", None),
     ],

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from componentbase.version import NEWEST
 from tests.bare.hosts import Hosts, raised
 
 pytestmark = [
@@ -19,7 +20,7 @@ pytestmark = [
 MEMBERS = {"server": "10.240.0.10", "node-0": "10.240.0.20", "node-1": "10.240.0.21"}
 PKI = "/etc/kubernetes/pki"
 KUBEADM = {"apiVersion": "kubeadm.k8s.io/v1beta4"}
-CLUSTER = {**KUBEADM, "kind": "ClusterConfiguration", "kubernetesVersion": "v1.36.0"}
+CLUSTER = {**KUBEADM, "kind": "ClusterConfiguration", "kubernetesVersion": NEWEST}
 ROOMY = "--eviction-hard=memory.available<1Mi --image-gc-high-threshold=100"  # the disk may be nearly full
 ETCDCTL = (
     f"etcdctl --endpoints https://10.240.0.10:2379 --cacert {PKI}/etcd/ca.crt "
@@ -62,7 +63,7 @@ def test_the_control_plane_stores_in_them_and_outlives_one(tmp_path: Path) -> No
             /srv/downloads/kubeadm/install
             echo 'KUBELET_EXTRA_ARGS={ROOMY}' > /etc/default/kubelet
             for name in etcd-ca apiserver-etcd-client; do
-                kubeadm init phase certs $name --kubernetes-version v1.36.0
+                kubeadm init phase certs $name --kubernetes-version {NEWEST}
             done
             """,
         )

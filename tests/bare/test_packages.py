@@ -10,6 +10,7 @@ from deploy import ROOT
 from deploy.bare.cluster import IGNORED
 from tests.bare.hosts import raised
 from tests.support import pages
+from tests.support.needs import version_of
 
 pytestmark = [
     pytest.mark.cluster,
@@ -22,7 +23,8 @@ pytestmark = [
 def test_the_packages_are_enough_for_kubeadm_init(tmp_path: Path) -> None:
     commands = dict(pages.RUN.findall((ROOT / "docs/kubeadm.md").read_text()))["packages"]
     with raised(tmp_path, ["kubeadm", "kubectl"]) as hosts:
-        hosts.sh("server", commands.replace(" && ", "\n"))
+        own = "v{}.{}".format(*version_of("kubeadm"))
+        hosts.sh("server", commands.replace("v1.34", own).replace(" && ", "\n"))
         assert hosts.sh("server", "systemctl is-enabled containerd kubelet").split() == ["enabled"] * 2
         hosts.sh("server", f"kubeadm init --kubernetes-version $(kubeadm version -o short) {IGNORED}")
         nodes = hosts.sh("server", "kubectl --kubeconfig /etc/kubernetes/admin.conf get nodes -o name")

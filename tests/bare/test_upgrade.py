@@ -1,18 +1,26 @@
-"""The upgrades of docs/kubeadm.md: the first as it is printed, then a minor one while a Deployment serves.
+"""The upgrades of docs/kubeadm.md, the minor one while a Deployment serves.
 
-The pinned kubeadm is 1.34. It refuses the release 1.35, but with `--force` it takes a release candidate.
-So it stands in for the newer kubeadm of the page, whose packages tests/bare/test_apt.py covers.
+A newer kubeadm on the PATH upgrades a cluster of the previous minor version. If the PATH has that version's
+kubeadm too, it builds the cluster.
+
+The pinned kubeadm has no previous version here. It does the page's first upgrade, and then stands in for the
+next kubeadm, because with `--force` it takes a release candidate of the next minor version.
 """
 
-from __future__ import annotations
-
 import json
-from collections.abc import Iterator, Mapping
+import os
+import subprocess
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
 
 import pytest
 
+from componentbase import version
 from deploy import ROOT
+from deploy.bare.cluster import IGNORED
 from tests.bare.hosts import Hosts, raised
+from tests.programs import identity
 from tests.support import pages
 
 pytestmark = [
@@ -23,15 +31,7 @@ pytestmark = [
 ]
 
 NODES = ("server", "node-0", "node-1")
-CANDIDATE = "v1.35.0-rc.0"
-FOR_THE_PINNED_KUBEADM = {
-    "s/v1.35/v1.36/": "s/v1.34/v1.35/",
-    "plan v1.34.3": "plan",
-    "kubeadm='1.34.3-*'": "kubeadm",
-    "kubectl='1.34.3-*'": "kubectl",
-    "kubelet='1.34.3-*'": "kubelet='1.35.0-*'",
-    "apply --yes v1.34.3": f"apply --force {CANDIDATE}",
-}
+PRINTED = "1.34.3"  # the version in the page's commands
 # The budget keeps one pod through a drain. The sleep lets the proxies drop a pod before it stops.
 SERVE = """
 kubectl create deployment web --image nginx --replicas 0
@@ -49,11 +49,43 @@ done
 END
 systemd-run --unit client sh /root/client
 """
-NEW_IN_1_35 = """kubectl run new --image nginx --dry-run=server -o jsonpath={.spec.hostnameOverride} \
-    --overrides '{"spec": {"hostnameOverride": "kept"}}'"""
+# For each minor version, a command that fails in the previous one.
+NEW_IN = {
+    35: """kubectl run new --image nginx --dry-run=server -o jsonpath={.spec.hostnameOverride} \
+        --overrides '{"spec": {"hostnameOverride": "kept"}}' | grep kept""",
+    36: "kubectl get mutatingadmissionpolicies",
+    37: "kubectl get clustertrustbundles",
+}
 
 
-def block(name: str, changes: Mapping[str, str] = FOR_THE_PINNED_KUBEADM) -> str:
+@dataclass(frozen=True)
+class Upgrade:
+    """An upgrade of the control plane to `target`, which may be a release candidate."""
+
+    target: str
+
+    @property
+    def minor(self) -> int:
+        return version.minor_of(self.target)
+
+    @property
+    def kubelet(self) -> str:
+        return self.target.partition("-")[0]
+
+    def block(self, name: str) -> str:
+        apply = "apply --force" if "-" in self.target else "apply --yes"
+        changes = {
+            "s/v1.36/v1.37/": f"s/v1.{self.minor - 1}/v1.{self.minor}/",
+            f"plan v{PRINTED}": f"plan {IGNORED}",
+            f"kubeadm='{PRINTED}-*'": "kubeadm",
+            f"kubectl='{PRINTED}-*'": "kubectl",
+            f"kubelet='{PRINTED}-*'": f"kubelet='{self.kubelet[1:]}-*'",
+            f"apply --yes v{PRINTED}": f"{apply} {self.target} {IGNORED}",
+        }
+        return block(name, changes)
+
+
+def block(name: str, changes: Mapping[str, str]) -> str:
     commands: str = dict(pages.RUN.findall((ROOT / "docs/kubeadm.md").read_text()))[name]
     for typed, instead in changes.items():
         commands = commands.replace(typed, instead)
@@ -66,46 +98,65 @@ def kubelet_versions(hosts: Hosts) -> list[str]:
     return [row.split()[-1].removesuffix("+hardway") for row in table.splitlines()[1:]]
 
 
-def upgrade_kubelet(hosts: Hosts, node: str) -> None:
+def upgrade_kubelet(hosts: Hosts, node: str, upgrade: Upgrade) -> None:
     for each in NODES:  # a proxy has no readiness probe, so its rollout ends before it works
         hosts.sh(each, "eventually curl -sf 127.0.0.1:10256/healthz")
     hosts.sh("jumpbox", f"kubectl drain {node} --ignore-daemonsets")
-    hosts.sh(node, block("upgrade_kubelet"))
+    hosts.sh(node, upgrade.block("upgrade_kubelet"))
     hosts.sh("jumpbox", f"kubectl uncordon {node}")
-    hosts.sh("jumpbox", f"eventually sh -c 'kubectl get node {node} | grep \" Ready .*v1.35\"'")
+    hosts.sh("jumpbox", f"eventually sh -c 'kubectl get node {node} | grep \" Ready .*{upgrade.kubelet}\"'")
 
 
-@pytest.fixture(scope="module")
-def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Hosts]:
-    with raised(tmp_path_factory.mktemp("upgrade"), ["kubeadm", "kubectl"]) as made:
-        made.tool("bare", "up", "--kubeadm", "--kubernetes-version", "v1.34.0")
-        yield made
-
-
-def test_the_first_upgrade_works_as_it_is_printed(hosts: Hosts) -> None:
+def upgrade_as_printed(hosts: Hosts) -> None:
     hosts.sh("server", block("upgrade_kubeadm", {}))
     said = hosts.sh("server", block("upgrade_apply", {}), timeout=900)
     print(said)
-    assert 'SUCCESS! A control plane node of your cluster was upgraded to "v1.34.3"' in said
+    assert f'SUCCESS! A control plane node of your cluster was upgraded to "v{PRINTED}"' in said
     hosts.sh("server", block("upgrade_kubelet", {}))
-    hosts.sh("jumpbox", "eventually sh -c 'kubectl get node server | grep \" Ready .*v1.34.3\"'")
-    assert kubelet_versions(hosts) == ["v1.34.3", "v1.34.0", "v1.34.0"]
+    hosts.sh("jumpbox", f"eventually sh -c 'kubectl get node server | grep \" Ready .*v{PRINTED}\"'")
+    assert kubelet_versions(hosts) == [f"v{PRINTED}", "v1.34.0", "v1.34.0"]
 
 
-def test_a_deployment_serves_through_a_minor_upgrade(hosts: Hosts) -> None:
+def upgrade_while_serving(hosts: Hosts, upgrade: Upgrade) -> None:
     before = kubelet_versions(hosts)
     hosts.sh("jumpbox", SERVE)
-    assert hosts.sh("jumpbox", NEW_IN_1_35) == ""
+    hosts.sh("jumpbox", f"if {NEW_IN[upgrade.minor]}; then exit 1; fi")
     for upgraded, node in enumerate(NODES):
-        hosts.sh(node, block("upgrade_repository") + block("upgrade_kubeadm"))
-        hosts.sh(node, "kubeadm upgrade node" if upgraded else block("upgrade_apply"), timeout=900)
-        assert kubelet_versions(hosts) == ["v1.35.0"] * upgraded + before[upgraded:]
-        upgrade_kubelet(hosts, node)
-    assert kubelet_versions(hosts) == ["v1.35.0"] * len(NODES)
-    assert hosts.sh("jumpbox", NEW_IN_1_35) == "kept"
+        hosts.sh(node, upgrade.block("upgrade_repository") + upgrade.block("upgrade_kubeadm"))
+        step = f"kubeadm upgrade node {IGNORED}" if upgraded else upgrade.block("upgrade_apply")
+        print(hosts.sh(node, step, timeout=900))
+        assert kubelet_versions(hosts) == [upgrade.kubelet] * upgraded + before[upgraded:]
+        upgrade_kubelet(hosts, node, upgrade)
+    assert kubelet_versions(hosts) == [upgrade.kubelet] * len(NODES)
+    hosts.sh("jumpbox", NEW_IN[upgrade.minor])
 
     for asked in ("kubectl get --raw /version", "curl -sf 127.0.0.1:10249/version"):
-        assert json.loads(hosts.sh("server", asked))["gitVersion"] == f"{CANDIDATE}+hardway"
+        assert json.loads(hosts.sh("server", asked))["gitVersion"] == f"{upgrade.target}+hardway"
     responses = hosts.sh("jumpbox", "systemctl is-active -q client; systemctl stop client; cat responses")
     print(len(responses.split()), "requests")
     assert set(responses.split()) == {"200"}
+
+
+def folders_with_kubeadm(minor: int, place: Path) -> list[Path]:
+    """Return a folder in `place` with the PATH's kubeadm of this minor version, or nothing."""
+    for program in (Path(folder, "kubeadm") for folder in os.get_exec_path()):
+        if program.is_file() and identity.version(program) == (1, minor):
+            place.mkdir()
+            (place / "kubeadm").symlink_to(program)
+            return [place]
+    return []
+
+
+def test_a_deployment_serves_through_a_minor_upgrade(tmp_path: Path) -> None:
+    own = subprocess.check_output(["kubeadm", "version", "-o", "short"], text=True).strip()
+    is_oldest = version.minor_of(own) == version.MINORS[0]
+    upgrade = Upgrade(f"v1.{version.MINORS[1]}.0-rc.0" if is_oldest else own)
+    first = upgrade.minor - 1
+    folders = [*folders_with_kubeadm(first, tmp_path / "older"), tmp_path / "programs"]
+    with raised(tmp_path, ["kubeadm", "kubectl"]) as hosts:
+        programs = [f"--programs={each}" for each in folders]
+        hosts.tool("bare", "up", "--kubeadm", f"--kubernetes-version=1.{first}", *programs)
+        print("built by kubeadm", hosts.sh("server", "kubeadm version -o short"))
+        if is_oldest:
+            upgrade_as_printed(hosts)
+        upgrade_while_serving(hosts, upgrade)
