@@ -12,6 +12,7 @@ import re
 
 VERSION = "0.10.0"  # the build reads it here
 SOURCE_VERSION = "v1.37.0+hardway"  # what the sources implement, whichever release they emulate
+NEWEST = SOURCE_VERSION.partition("+")[0]
 MINORS = (34, 35, 36, 37)  # those that can be emulated
 RANGE = f"1.{MINORS[0]} to 1.{MINORS[-1]}"
 VARIABLE = "HARDWAY_KUBERNETES_VERSION"
@@ -27,6 +28,11 @@ def release(text: str) -> str:
     return f"v1.{minor}{patch or '.0'}"
 
 
+def minor_of(name: str) -> int:
+    """The minor version in the full name of a release: 35 for `v1.35.2`."""
+    return int(name.split(".")[1])
+
+
 def _reported_version() -> str:
     chosen = os.environ.get(VARIABLE)
     try:
@@ -36,7 +42,7 @@ def _reported_version() -> str:
 
 
 GIT_VERSION = _reported_version()
-MINOR = int(GIT_VERSION.split(".")[1])
+MINOR = minor_of(GIT_VERSION)
 VERSION_LINE = f"Kubernetes {GIT_VERSION}"  # the output of --version
 
 

@@ -1,6 +1,6 @@
 """Reads and writes the backup file: a tar archive whose last member lists the checksums of all others.
 
-    about.json           the format, the cluster's addresses, its images, and the parts that were omitted
+    about.json           the format, the cluster's version, addresses and images, and the omitted parts
     *.pem, encryption-*  the keys that sign tokens and certificates, and that encrypt Secrets
     pki.json             the other keys and authorities of the state's `pki`: path -> content in base64
     topology.yaml        the applied topology
@@ -39,7 +39,7 @@ from deploy.inventory.keys import ENCRYPTION
 from ociimage import streams
 from ociimage.errors import BadImage
 
-FORMAT = 5
+FORMAT = 6
 ABOUT, SNAPSHOT, ADDONS, REGISTRY, SUMS = (
     "about.json",
     "snapshot.db",
@@ -66,7 +66,8 @@ class About:
     """The metadata of a backup, stored in about.json.
 
     `loaded` and `pushed` list the cluster's images, even if they were excluded from the backup. `lacks` has a
-    line for each volume or object whose data is missing from the backup.
+    line for each volume or object whose data is missing from the backup. `kubernetes` is the version that the
+    cluster ran, and is empty if an earlier release did not save it.
     """
 
     format: int
@@ -76,6 +77,7 @@ class About:
     loaded: list[str] = field(default_factory=list)
     pushed: list[str] = field(default_factory=list)
     lacks: list[str] = field(default_factory=list)
+    kubernetes: str = ""
 
     def encoded(self) -> bytes:
         """Serialize the metadata as the content of about.json."""
@@ -244,7 +246,7 @@ def _about(path: Path) -> About:
     if document["format"] > FORMAT:
         return About(document["format"], "", {})
     about = About(**document)
-    texts = (*about.network.values(), *about.loaded, *about.pushed, *about.lacks)
+    texts = (*about.network.values(), *about.loaded, *about.pushed, *about.lacks, about.kubernetes)
     if not all(isinstance(each, str) for each in texts):
         raise ValueError(f"{ABOUT} has a field of the wrong type")
     if not all(re.fullmatch(r"localhost(:\d+)?/.+", name) for name in about.pushed):

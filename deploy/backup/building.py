@@ -17,6 +17,7 @@ from deploy.hosts.edits import SET_ASIDE, Edits, refuse_way_out
 from deploy.hosts.files import write_files
 from deploy.inventory import keys, objects, places, unusedimages
 from deploy.inventory.volumes import STORED_PODS, title_of
+from deploy.plan import folder
 from deploy.plan.state import State
 from deploy.plan.units import ADDONS, ETC, units_for
 from deploy.topology import ROUTER, Host, Topology
@@ -50,6 +51,7 @@ def build(made: Restoration, new: State) -> None:
         below = str(unusedimages.storage(new).relative_to(new.host(ROUTER)))
         unpacking.into_host(content.folder / archive.REGISTRY, new.host(ROUTER), below, owners=False)
     write_keys(content, new.root / "pki")
+    folder.record_version(new.root, topology.release)
     recovery.expect_after_restore(new, objects.below(made.stored, STORED_PODS))
 
 

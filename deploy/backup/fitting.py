@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from apimachinery import interruptions
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase import version
+from deploy import migration
 from deploy import topology as topologies
 from deploy.advice import hardway
 from deploy.backup import archive, etcd, plan
@@ -19,6 +21,7 @@ from deploy.bringup import renaming
 from deploy.hosts import staticpods
 from deploy.inventory import keys, objects, volumes, workloads
 from deploy.inventory.keys import Keyring
+from deploy.plan import versions
 from deploy.topology import Host, Topology
 from deploy.topology.fields import HOST_NAME
 
@@ -80,6 +83,7 @@ def fitted(content: Content, topology: Topology, kept: Collection[str] = ()) -> 
     `kept` names the images that the cluster has without the backup. Raises BackupError or OSError.
     """
     _check_network(content.about, topology)
+    topology = _with_version(content.about, topology)
     original = topologies.load(content.topology) if content.topology else None
     values, keyring = etcd.values(content.snapshot), Keyring((content.folder / keys.ENCRYPTION).read_bytes())
     stored = objects.decoded(values, keyring, tuple(objects.FOR_PLACEMENT))
@@ -117,6 +121,21 @@ def _check_network(about: archive.About, topology: Topology) -> None:
                 f"the backup's objects need network.{name}: {value}, but the topology has "
                 f"{now.get(name, 'none')}. Set {setting} there, or pass a new --name without --topology"
             )
+
+
+def _with_version(about: archive.About, topology: Topology) -> Topology:
+    """Return the topology with the backup's version of Kubernetes, unless it names a version itself."""
+    try:
+        saved = version.release(about.kubernetes or migration.UNRECORDED_VERSION)
+    except ValueError as error:
+        raise BackupError(f"the backup's version of Kubernetes is not supported: {error}") from None
+    topology = replace(topology, kept_version=saved)
+    if about.kubernetes and versions.goes_back(saved, topology.release):
+        raise BackupError(
+            f"the backup's objects need Kubernetes {saved} or later, but the topology has "
+            f"{topology.release}. Remove `kubernetesVersion` there"
+        )
+    return topology
 
 
 def _old_workers(original: Topology | None, stored: Mapping[str, Object]) -> dict[str, str]:

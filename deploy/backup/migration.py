@@ -6,8 +6,10 @@
 | 2 | 0.1.0 to 0.6 | has no keys.json and no hostpaths/, and about.json does not list what is missing |
 | 3 | 0.7 | has no pki.json, topology.yaml or files/. Instead, keys.json has the controllers' other keys |
 | 4 | 0.8 and 0.9 | has no shared.tar, pulls.json or private images |
+| 5 | 0.10 | about.json does not have the version of Kubernetes |
 
-Today's backups can also lack each of these parts, so only the list of missing data has to be added.
+Today's backups can also lack each of these parts, so only the list of missing data and the version have to be
+added. A backup names its version only if its topology does. Otherwise `fitting.py` chooses it.
 """
 
 from __future__ import annotations
@@ -15,6 +17,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from deploy import topology
 from deploy.advice import hardway
 from deploy.backup import archive, etcd, plan
 from deploy.backup.archive import Content
@@ -26,7 +29,10 @@ def converted(content: Content) -> Content:
     """Return a verified backup in today's format. Raises BackupError or OSError."""
     about = content.about
     lacks = [*about.lacks, *_missing_data(content)] if about.format < 3 else about.lacks
-    return replace(content, about=replace(about, format=archive.FORMAT, lacks=lacks))
+    release = about.kubernetes
+    if about.format < 6 and content.topology:
+        release = topology.load(content.topology).kubernetes_version
+    return replace(content, about=replace(about, format=archive.FORMAT, lacks=lacks, kubernetes=release))
 
 
 def _missing_data(content: Content) -> Iterator[str]:

@@ -101,7 +101,15 @@ def save(source: Source, file: Path, without: Collection[str], say: Callable[[st
         with writer.member(archive.SNAPSHOT) as member, (scratch / archive.SNAPSHOT).open("rb") as snapshot:
             shutil.copyfileobj(snapshot, member)
         names = images.loaded(state), images.pushed(topology, state)
-        about = About(archive.FORMAT, topology.name, addresses(topology), sorted(without), *names, lacks)
+        about = About(
+            archive.FORMAT,
+            topology.name,
+            addresses(topology),
+            sorted(without),
+            *names,
+            lacks,
+            topology.release,
+        )
         writer.add(archive.ABOUT, about.encoded())
     return about
 

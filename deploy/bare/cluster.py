@@ -27,7 +27,6 @@ from deploy.plan.state import State
 from deploy.topology import API_PORT, Host
 
 FORMAT = 1
-NEWEST = version.SOURCE_VERSION.partition("+")[0]
 STEP_TIMEOUT = 900.0
 WAIT_AFTER_BUILD, WAIT_AFTER_BOOT = 600, 90
 SHOWN_LINES = 12
@@ -54,7 +53,7 @@ done"""
 class Cluster:
     """The requested kubeadm cluster. The first `control_planes` nodes run the control plane."""
 
-    version: str = NEWEST
+    version: str = version.NEWEST
     control_planes: int = 1
     is_built: bool = False
 

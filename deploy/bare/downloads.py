@@ -111,7 +111,7 @@ def _our_kubelets(chosen: Collection[str]) -> dict[str, str]:
     return {
         f"{VERSIONS}/kubelet_{number}": launcher("kubelet", number)
         for number in numbers
-        if int(number.split(".")[1]) in version.MINORS
+        if version.minor_of(number) in version.MINORS
     }
 
 
@@ -166,11 +166,17 @@ def _kubeadm_programs(chosen: Collection[str]) -> dict[str, Path]:
 
 
 def offer(
-    target: Path, given: Mapping[str, Path] | None, *, restrict_oom: bool, needs_kubeadm: bool = False
+    target: Path,
+    given: Mapping[str, Path] | None,
+    *,
+    restrict_oom: bool,
+    needs_kubeadm: bool = False,
+    release: str = version.NEWEST,
 ) -> list[str]:
     """Fill the downloads folder, and return the names of the user-supplied programs. Raises OSError.
 
-    If `given` is None, the programs that the user supplied last time are kept.
+    If `given` is None, the programs that the user supplied last time are kept. `release` is the hosts'
+    version, which the script `install` uses by default.
     """
     target.mkdir(exist_ok=True)
     if given is not None or not strictpath.exists(target / CHOSEN):
@@ -181,7 +187,7 @@ def offer(
         chosen = json.loads((target / CHOSEN).read_bytes())
         wanted = {place: source for place, source in _default_downloads().items() if place not in chosen}
     brought = _kubeadm_programs(chosen) if needs_kubeadm else {}
-    wanted |= {**brought, **_our_kubelets([*chosen, *brought])}
+    wanted |= {**brought, **_our_kubelets([*chosen, *brought]), "kubeadm/version": f"{release}\n"}
     if restrict_oom and PLACES["runc"] in wanted:
         wanted |= {REAL_RUNC: wanted[PLACES["runc"]], PLACES["runc"]: LIMITED_RUNC}
     for place, source in wanted.items():

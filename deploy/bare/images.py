@@ -28,7 +28,7 @@ def has(repository: str, tag: str) -> bool:
 
 
 def environment(repository: str, tag: str) -> dict[str, str]:
-    """Return the variables that make a kube-* image emulate the release in its tag (default: 1.36)."""
+    """Return the variables that make a kube-* image emulate the release in its tag, if that is possible."""
     if not repository.startswith("kube-"):
         return {}
     try:

@@ -32,7 +32,7 @@ PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 # Only the supervisor and its unit see these paths. systemd gets its own /run.
 OWN = Path("/run/hardway/own")  # the folders that replace the machine's, at their paths
 KEYS = Path("/run/hardway/keys")
-TRUSTED, PROXY_DROP_IN = "trusted.pem", "proxy.conf"  # in KEYS
+TRUSTED, PROXY_DROP_IN, VERSION_DROP_IN = "trusted.pem", "proxy.conf", "version.conf"  # in KEYS
 PACKAGES = Path("/run/hardway/packages")
 STATE = Path("/run/hardway/state")  # on the `registry` host: a state folder that has only the hosts' files
 PID_FILE = Path("/run/hardway/systemd.pid")
@@ -57,5 +57,7 @@ def refuse_foreign(state: State) -> None:
     if has_bare_hosts(state.root):
         if (state.root / SHARED / "format").read_text() not in ("", FORMAT):
             raise ValueError(f"{state.root} was written by a later version of Hardway")
-    elif any(strictpath.exists(state.root / name) for name in folder.OWN - {"images", SHARED}):
+    elif any(
+        strictpath.exists(state.root / name) for name in folder.OWN - {"images", SHARED, folder.VERSION}
+    ):
         raise ValueError(f"{state.root} contains a cluster, not bare hosts: choose another --name")

@@ -78,6 +78,7 @@ def install(name: str) -> None:
         _first_boot(name)
         (layout.OWN / "installed").touch()
     _prepare_egress()
+    _copy(layout.KEYS / layout.VERSION_DROP_IN, _private_path(f"{UNITS}.conf.d/hardway-version.conf"))
     for path in ("/var/log/journal", "/lib/modules"):
         Path(path).mkdir(exist_ok=True)
     for folder in map(Path, REPLACED):

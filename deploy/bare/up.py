@@ -14,6 +14,7 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives import serialization
 
+from componentbase import version
 from deploy.access.control import HostDown
 from deploy.access.goals import tail
 from deploy.bare import access, aptkey, downloads, egress, installed, isolation, layout, selftest
@@ -28,6 +29,7 @@ from deploy.hosts import network
 from deploy.hosts import start as hosts
 from deploy.hosts.start import HostPlan
 from deploy.hosts.tree import Bind
+from deploy.plan import folder, versions
 from deploy.plan.state import State
 from deploy.plan.units import OUTSIDE_FD_VARIABLE, Unit
 from deploy.system import cgroups, debs, kernel, packages
@@ -48,13 +50,18 @@ def run(
     say: Callable[[str], None],
     *,
     needs_kubeadm: bool = False,
+    release: str = "",
     before_boot: Callable[[], None] = lambda: None,
 ) -> None:
     """Check the machine, prepare the downloads, and boot the bare hosts that are down.
 
-    The caller must hold the lock and be single-threaded. Raises UpError, HostError, NetworkError or
-    ValueError.
+    `release` changes the version of Kubernetes that the hosts' services run, unless a package or an image
+    names another. The caller must hold the lock and be single-threaded. Raises UpError, HostError,
+    NetworkError or ValueError.
     """
+    release = release or versions.kept(state.root)
+    is_running = any(BareHost(state, host.name).control.is_up() for host in layout.HOSTS)
+    versions.check(state.root, release, is_running=is_running)
     given = downloads.find(programs) if programs else None
     described, closed = settled(installed.topology_of(state))
     if closed:
@@ -67,8 +74,10 @@ def run(
     shared.mkdir(exist_ok=True)
     (shared / "format").write_text(layout.FORMAT)
     _make_keys(shared / "keys")
+    _set_version(state, release)
+    restrict_oom = doctor.machine().restrict_oom
     chosen = downloads.offer(
-        shared / "downloads", given, restrict_oom=doctor.machine().restrict_oom, needs_kubeadm=needs_kubeadm
+        shared / "downloads", given, restrict_oom=restrict_oom, needs_kubeadm=needs_kubeadm, release=release
     )
     say(f"programs in {layout.DOWNLOADS}: " + (f"your {', '.join(chosen)}; else ours" if chosen else "ours"))
     before_boot()  # the machine has passed its checks, and all programs are available
@@ -141,6 +150,13 @@ def _make_keys(keys: Path) -> None:
     line = public.public_bytes(serialization.Encoding.OpenSSH, serialization.PublicFormat.OpenSSH)
     (keys / "ssh.pub").write_bytes(line + b" agent@jumpbox\n")
     aptkey.ensure(keys)
+
+
+def _set_version(state: State, release: str) -> None:
+    """Give all services the version, because the programs that a reader has installed do not name one."""
+    folder.record_version(state.root, release)
+    drop_in = f"[Manager]\nDefaultEnvironment={version.VARIABLE}={release}\n"
+    (state.root / layout.SHARED / "keys" / layout.VERSION_DROP_IN).write_text(drop_in)
 
 
 def _shared_mounts(state: State) -> dict[str, Path]:

@@ -136,7 +136,7 @@ def settle_up(
             raise TopologyError(f"--tracing: set the field `tracing` in the topology {named}")
         if ip_family is not None:
             raise TopologyError(f"--ip-family: set the field `network.ipFamily` in the topology {named}")
-        if kubernetes_version and kubernetes_version != topology.load(named).kubernetes_version:
+        if kubernetes_version and topology.load(named).kubernetes_version not in ("", kubernetes_version):
             raise TopologyError(
                 f"--kubernetes-version: set the field `kubernetesVersion` in the topology {named}"
             )
@@ -151,7 +151,7 @@ def settle_up(
         wanted["tracing"] = tracing
     if ip_family is not None:
         wanted = _with_ip_family(wanted, ip_family, root)
-    if kubernetes_version:
+    if kubernetes_version and before.get("kubernetesVersion"):  # otherwise the state folder records it
         wanted["kubernetesVersion"] = kubernetes_version
     if wanted == before:
         return kept if strictpath.exists(kept) else DEFAULT

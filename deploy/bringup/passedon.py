@@ -17,11 +17,13 @@ import yaml
 
 from apimachinery.userfiles import configfile, shapes
 from apimachinery.userfiles.nodes import Invalid, Node
+from componentbase import version
 from componentbase.flags import FlagError
 from deploy.bringup import preload
 from deploy.plan import configs
 from deploy.plan.units import Unit, static_units, units_for
 from deploy.topology import Host, Topology
+from deploy.topology.reading import checked_gates
 
 
 def check(topology: Topology) -> list[Invalid]:
@@ -29,6 +31,7 @@ def check(topology: Topology) -> list[Invalid]:
 
     Other programs are not checked.
     """
+    checked_gates(topology.feature_gates, version.minor_of(topology.release))
     notes = [*_check_kubelet(topology), *_check_proxy(topology)]
     for number, host in enumerate(topology.hosts):
         for unit in (*units_for(topology, host, cgroup_root="/"), *static_units(topology, host)):

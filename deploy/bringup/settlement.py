@@ -1,4 +1,4 @@
-"""Resolves the topology settings that depend on this machine: the container runtime, and egress.
+"""Resolves what a topology leaves to the machine or the state folder: the runtime, egress and the version.
 
 Every process that starts hosts or lists their units must use the resolved topology, not the raw file.
 """
@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from deploy.access import runtimes
 from deploy.gateway import egress
+from deploy.plan import versions
 from deploy.plan.state import State
 from deploy.topology import Topology
 
@@ -25,8 +26,8 @@ class Settled(NamedTuple):
 
 
 def settle(topology: Topology, state: State) -> Settled:
-    """Resolve the runtime and egress settings of a local cluster for this machine. Raises TopologyError."""
-    topology, runtime = runtimes.settled(topology, state)
+    """Resolve a local cluster's runtime, egress and version of Kubernetes. Raises TopologyError."""
+    topology, runtime = runtimes.settled(versions.resolved(topology, state.root), state)
     topology, why_no_egress = egress.settled(topology)
     notes = [f"runtime: {runtime.name}, since {runtime.why}"] if runtime.why else []
     notes += [f"no egress, since {why_no_egress}"] if why_no_egress else []

@@ -32,7 +32,7 @@ from deploy.gateway import router
 from deploy.hosts import started
 from deploy.images import nodes, origins, usage
 from deploy.inventory import keys, replacement
-from deploy.plan import losses
+from deploy.plan import folder, losses, versions
 from deploy.plan.units import static_units
 from deploy.system import sources
 from deploy.topology import Host, Topology
@@ -75,6 +75,7 @@ class BringUp:
         down = [host for host in topology.hosts if host not in up]
         holds = not topology.has_static_pods and not any(host.role == "controller" for host in up)
         start = Start(self.plan, self.report, holds, loadedimages.are_imported(self.plan))
+        versions.check(state.root, topology.release)
         self.refuse_changes(up)
         self.refuse_incomplete_hosts(up)
         former = FormerWorkers(topology, state, self.report.step)
@@ -86,6 +87,7 @@ class BringUp:
         former.before_the_start(previous)
         labelled = [host.name for host in (previous.hosts if previous else ()) if host.labels]
         copies, is_new = keys.copies(state), previous is None and not losses.has_members(state.root)
+        folder.record_version(state.root, topology.release)
         on_accepted()
         changed = self.plan.make_certificates(self.report).changed
         with imagegoals.building(self.plan) as images:

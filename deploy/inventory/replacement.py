@@ -19,7 +19,7 @@ from deploy.topology.origin import APPLIED
 from pki.exported import unused_path
 
 PARTS = ("pki", "hosts")
-TOPOLOGIES = ("topology.yaml", APPLIED)
+SETTINGS = ("topology.yaml", APPLIED, folder.VERSION)
 OLD = "old"  # in the scratch folder
 
 
@@ -28,7 +28,7 @@ def commit(state: State, built: Path) -> Path | None:
     exported = state.exported_kubeconfig
     if os.path.lexists(exported):  # it may list the user's other clusters; `up` renews our entry
         shutil.copy2(exported, built / exported.relative_to(state.root), follow_symlinks=False)
-    for name in TOPOLOGIES:  # commands must find a topology at any moment, so the old one is only copied
+    for name in SETTINGS:  # commands must find these files at any moment, so the old ones are only copied
         if strictpath.is_file(state.root / name):
             atomicfile.write(state.root / RESTORING / OLD / name, (state.root / name).read_bytes())
     os.sync()
@@ -46,7 +46,7 @@ def finish(state: State) -> Path | None:
     if not strictpath.exists(ready):
         return None
     _move_aside(state.root / folder.HANDOVER, old)  # it names volumes of the old cluster
-    for name in TOPOLOGIES:
+    for name in SETTINGS:
         if strictpath.exists(ready / name):
             (ready / name).replace(state.root / name)
     for name in (*PARTS, "images", folder.RESTORED):

@@ -46,6 +46,7 @@ def restore_on_machines(run: Up, file: Path) -> list[str]:
         for host in controllers:
             etcd.make_member(content.snapshot, topology, host, content.folder / "members" / host.name)
         folder.claim(state.root, machines=True)
+        folder.record_version(state.root, made.topology.release)
         building.write_keys(content, state.root / "pki")  # `clean` recognizes our machines by these keys
         for host in controllers:
             ask(host, "reserve", authority(state))

@@ -36,7 +36,7 @@ from deploy.machines.package import Package
 from deploy.machines.packager import Packing
 from deploy.machines.remote import Machine
 from deploy.machines.ssh import MachineError, Remote, each
-from deploy.plan import folder, sizes
+from deploy.plan import folder, sizes, versions
 from deploy.plan.state import State
 from deploy.topology import Host, Topology
 
@@ -63,8 +63,10 @@ class Up:
         This is the counterpart of `BringUp.run` for machines.
         """
         self.examine()
+        versions.check(self.state.root, self.topology.release)
         folder.claim(self.state.root, machines=True)
         self.adopt_rotated_key()
+        folder.record_version(self.state.root, self.topology.release)
         on_accepted()
         packing = Packing(self.topology, self.state, self.report)
         packages = [packing.package(host) for host in self.topology.hosts]

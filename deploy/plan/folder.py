@@ -20,11 +20,13 @@ from functools import partial
 from pathlib import Path
 
 from apimachinery import atomicfile, strictpath
-from componentbase import mountinfo
+from componentbase import mountinfo, version
 from deploy import TOPOLOGY_HEADER, migration
 
 MARK = "hardway-state.json"
 FORMAT = 1
+VERSION = "hardway-version.json"  # the version of Kubernetes, see versions.py
+VERSION_FORMAT = 1
 RECOVERED = "hardway-recovered.yaml"  # see deploy/bringup/applied.py
 SAVING = "saving"  # the scratch folder of `hardway backup`
 HANDOVER = "handover.json"  # see deploy/bringup/journal.py
@@ -52,6 +54,7 @@ OWN = frozenset(
         "smoke",
         "topology.new",
         "topology.yaml",
+        VERSION,
     }
 )
 LOST_AND_FOUND = "lost+found"  # present on an otherwise empty file system
@@ -142,6 +145,38 @@ def claim(root: Path, *, machines: bool = False) -> None:
     root.mkdir(mode=0o700, parents=True, exist_ok=True)
     root.chmod(0o700)
     _write(root, replace(mark, machines=mark.machines or machines))
+    # Several commands can begin a cluster, and one without this record is taken for an earlier release's.
+    if not has_cluster(root) and not strictpath.exists(root / VERSION):
+        record_version(root, version.NEWEST)
+
+
+def recorded_version(root: Path) -> str | None:
+    """Return the version of Kubernetes that a state folder records, or None. Raises ValueError or OSError."""
+    try:
+        found = json.loads((root / VERSION).read_bytes())
+        number, release = found["format"], str(found.get("kubernetes"))
+    except FileNotFoundError:
+        return None
+    except ValueError, KeyError, TypeError:
+        raise ValueError(
+            f"{root / VERSION} is damaged; delete this file, and pass the cluster's version with "
+            "--kubernetes-version"
+        ) from None
+    if number != VERSION_FORMAT:
+        raise NotOurs(f"{root / VERSION} was written by a later version of Hardway (format {number})")
+    try:
+        return version.release(release)
+    except ValueError as error:
+        raise ValueError(f"{root / VERSION}: {error}") from None
+
+
+def record_version(root: Path, release: str) -> None:
+    """Record the version of Kubernetes that the cluster in a state folder runs. Raises OSError."""
+    content = json.dumps({"format": VERSION_FORMAT, "kubernetes": release}).encode()
+    with contextlib.suppress(FileNotFoundError):
+        if (root / VERSION).read_bytes() == content:
+            return
+    atomicfile.write_for_owner(root / VERSION, content, atomicfile.PUBLIC)
 
 
 def _write(root: Path, mark: Mark) -> None:

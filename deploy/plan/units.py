@@ -374,8 +374,8 @@ def _observed(topology: Topology, host: Host, unit: Unit) -> Unit:
 
 def _with_features(topology: Topology, unit: Unit) -> Unit:
     """Add the topology's Kubernetes version and feature gates to a unit."""
-    if topology.kubernetes_version and unit.package:
-        unit = replace(unit, environment={**unit.environment, version.VARIABLE: topology.kubernetes_version})
+    if topology.release != version.NEWEST and unit.package:
+        unit = replace(unit, environment={**unit.environment, version.VARIABLE: topology.release})
     if topology.feature_gates and unit.name in GATED_UNITS:
         gates = ",".join(f"{name}={str(value).lower()}" for name, value in topology.feature_gates.items())
         unit = replace(unit, flags={**unit.flags, "feature-gates": gates})

@@ -107,7 +107,7 @@ RULES: Mapping[str, Rule] = {
         rest="`iscsi`",
     ),
     "addons": Rule(Needs.UP),
-    "kubernetesVersion": Rule(Needs.RESTART, lambda topology, host: topology.kubernetes_version or None),
+    "kubernetesVersion": Rule(Needs.RESTART, lambda topology, host: topology.release),
     "featureGates": Rule(Needs.RESTART, lambda topology, host: topology.feature_gates),
     "certSANs": Rule(Needs.UP),
     "defaultStorageClass": Rule(Needs.NEW_CLUSTER, lambda topology, host: topology.default_storage_class),

@@ -305,8 +305,10 @@ TOPOLOGY = Record(
           meaning="The name of the cluster."),
     Field("hosts", ListOf(HOST), (), usually="those of the default cluster",
           meaning="The hosts."),
-    Field("kubernetesVersion", RELEASE, "", optional=True, usually=f"`1.{version.MINORS[-1]}`",
-          meaning="The [version of Kubernetes](api.md) that the daemons report and emulate."),
+    Field("kubernetesVersion", RELEASE, "", optional=True,
+          usually=f"unchanged, or `1.{version.MINORS[-1]}` for a new cluster",
+          meaning="The [version of Kubernetes](configure.md#change-the-version-of-kubernetes) that the "
+          "daemons report and emulate."),
     Field("featureGates", GATES, {},
           meaning="[Feature gates](api.md) for the control plane, the kubelets and kube-proxy."),
     Field("network", NETWORK, {},

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from componentbase import wellknown
+from componentbase import version, wellknown
 from deploy.topology.fields import (
     BOTH_ROLES,
     CONTROL_PLANES,
@@ -239,7 +239,8 @@ class Topology:
     units: Mapping[str, UnitOverride]
     kubelet: Mapping[str, Any] = field(default_factory=dict)  # fields of KubeletConfiguration
     kube_proxy: Mapping[str, Any] = field(default_factory=dict)  # fields of KubeProxyConfiguration
-    kubernetes_version: str = ""  # such as v1.34.2; if empty, the version that the sources implement
+    kubernetes_version: str = ""  # such as v1.34.2, if the file names one
+    kept_version: str = ""  # the cluster's version if the file names none (`deploy.plan.versions`)
     feature_gates: Mapping[str, bool] = field(default_factory=dict)
     certificate_names: tuple[str, ...] = ()  # more DNS names and addresses of the API server
     default_storage_class: str = STORAGE_CLASSES[0]
@@ -258,6 +259,11 @@ class Topology:
     tracing_endpoint: str = ""  # if empty, each host runs our own collector
     left_out: frozenset[str] = frozenset()  # the fields of `addons` that are false
     is_bare: bool = False  # true if it describes bare hosts (`deploy.bare`) rather than a topology file
+
+    @property
+    def release(self) -> str:
+        """The version of Kubernetes that the daemons report and emulate."""
+        return self.kubernetes_version or self.kept_version or version.NEWEST
 
     @property
     def local_registry_name(self) -> str:

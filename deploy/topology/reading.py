@@ -17,7 +17,7 @@ from typing import Any
 
 from apimachinery.userfiles.nodes import Invalid, Node, content_of, document, reading
 from apimachinery.userfiles.shapes import members
-from componentbase import gates
+from componentbase import gates, version
 from deploy import migration
 from deploy.topology import origin
 from deploy.topology.fields import (
@@ -82,7 +82,6 @@ NOT_ON_MACHINES: Mapping[str, Callable[[Topology], object]] = {
     "localRegistry": lambda found: found.local_registry,
     "machineRegistries": lambda found: found.machine_registries,
     "pushFromPods": lambda found: found.push_from_pods,
-    "kubernetesVersion": lambda found: found.kubernetes_version,
     f"hosts[].role: {BOTH_ROLES}": lambda found: any(host.is_also_worker for host in found.hosts),
     "hosts[].labels": lambda found: any(host.labels for host in found.hosts),
     "substituteAnyTag": lambda found: found.substitute_any_tag,
@@ -361,11 +360,14 @@ def _host_ports(given: Sequence[Fields], hosts: Sequence[Host]) -> tuple[HostPor
     return tuple(found.values())
 
 
-def checked_gates(given: Mapping[str, bool]) -> Mapping[str, bool]:
-    """Return the value of `featureGates`. Raises Invalid for a gate that would not have its effect."""
+def checked_gates(given: Mapping[str, bool], minor: int = version.MINORS[0]) -> Mapping[str, bool]:
+    """Return the value of `featureGates`. Raises Invalid for a gate that would not have its effect.
+
+    The file does not always tell the cluster's version, so only `up` refuses a gate that it has removed.
+    """
     for name, value in given.items():
-        if not gates.accepts(name, value):
-            raise Invalid(f"featureGates.{name}", gates.refusal(name, value))
+        if not gates.accepts(name, value, minor=minor):
+            raise Invalid(f"featureGates.{name}", gates.refusal(name, value, minor=minor))
         if without_effect := gates.notes({name: value}):
             raise Invalid(f"featureGates.{name}", without_effect[0])
     return given

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apimachinery.columns import table
+from componentbase.version import NEWEST
 from deploy import advice
 from deploy.access import kubeconfig
 from deploy.access.goals import Reporter
@@ -51,7 +52,7 @@ def _cluster_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--kubernetes-version",
         metavar="VERSION",
-        help=f"version of the kubeadm cluster (default: unchanged; {cluster.NEWEST} if new)",
+        help=f"version of the kubeadm cluster, or of the hosts (default: unchanged; {NEWEST} if new)",
     )
     parser.add_argument(
         "--control-planes",
@@ -103,13 +104,13 @@ def _finish(state: State) -> None:
 
 
 def _up(state: State, arguments: argparse.Namespace) -> int:
-    if not arguments.kubeadm and (arguments.kubernetes_version or arguments.control_planes):
-        raise ValueError("--kubernetes-version and --control-planes need --kubeadm")
+    if not arguments.kubeadm and arguments.control_planes:
+        raise ValueError("--control-planes needs --kubeadm")
     wanted = _wanted_cluster(state, arguments)
     if wanted.is_built and wanted != cluster.recorded(state):
         raise ValueError(
-            "the hosts already have a cluster with other settings; to rebuild it, pass these options "
-            f"to `{hardway('bare reset')}`"
+            "the hosts already have a cluster with other settings; upgrade it as docs/kubeadm.md shows, or "
+            f"pass these options to `{hardway('bare reset')}`, which erases and rebuilds it"
         )
     copies = [path.resolve() for path in arguments.copy]
     for path in copies:
@@ -120,7 +121,8 @@ def _up(state: State, arguments: argparse.Namespace) -> int:
     jumpbox = BareHost(state, layout.JUMPBOX.name)
     invoker.make_folders(state.root.parent)
     were_up = all(BareHost(state, node.name).is_up() for node in layout.NODES)
-    up.run(state, arguments.programs, print, needs_kubeadm=arguments.kubeadm)
+    release = wanted.version if arguments.kubernetes_version and not arguments.kubeadm else ""
+    up.run(state, arguments.programs, print, needs_kubeadm=arguments.kubeadm, release=release)
     for path in copies:
         up.copy_in(jumpbox, path)
     if arguments.kubeadm and not (wanted.is_built and were_up):

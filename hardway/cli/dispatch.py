@@ -88,11 +88,11 @@ def _run(command: Command, arguments: argparse.Namespace, again: Callable[[], in
 def _on_the_cluster(command: Command, context: Context, again: Callable[[], int]) -> int:
     topology, state, arguments = context.topology, context.state, context.arguments
     handler = _handler(command, topology)
-    if not topology.is_bare and not topology.on_machines:
-        if not command.only_reads(arguments):
-            _take_version(topology.kubernetes_version)
-        if rootless.wanted() and not command.outside and not privileges.runs_as_root(state.root):
-            return rootless.run(state.root, again)
+    if not (topology.is_bare or command.only_reads(arguments) or command.any_version or command.restores):
+        _take_version(topology.release)
+    is_local = not topology.is_bare and not topology.on_machines
+    if is_local and rootless.wanted() and not command.outside and not privileges.runs_as_root(state.root):
+        return rootless.run(state.root, again)
     with contextlib.ExitStack() as held:
         holds_lock = command.holds_lock(arguments)
         context = held.enter_context(context.locked()) if holds_lock else _settled(command, context)
@@ -134,7 +134,7 @@ def _reread(command: Command, given: argparse.Namespace, context: Context) -> Co
         arguments, before = copy.copy(given), context.topology
         topology, state = locate(command, arguments)
         # These have decided the lock, the handler, and the version that this process reports.
-        fixed = attrgetter("on_machines", "is_bare", "kubernetes_version")
+        fixed = attrgetter("on_machines", "is_bare", "release")
         if fixed(topology) != fixed(before):
             raise ValueError(f"another command has replaced cluster {state.name!r}; run this command again")
         context = replace(context, topology=topology, state=state, arguments=arguments)
@@ -144,9 +144,10 @@ def _reread(command: Command, given: argparse.Namespace, context: Context) -> Co
 def _take_version(release: str) -> None:
     """Start this command again if it reports another version of Kubernetes than its cluster.
 
-    Daemons are forked from the command, and Python modules read the version when they are imported.
+    The command checks the daemons' flags and forks the daemons, and Python modules read the version when
+    they are imported.
     """
-    if os.environ.get(version.VARIABLE, "") != release:
+    if version.GIT_VERSION.partition("+")[0] != release:
         os.execve(sys.executable, sys.orig_argv, os.environ | {version.VARIABLE: release})
 
 

@@ -14,8 +14,8 @@ from deploy.bare import installed, layout
 from deploy.bringup import applied, clusters, privileges, selection
 from deploy.bringup.selection import Selection
 from deploy.inventory import replacement
-from deploy.plan import losses
-from deploy.plan.folder import has_cluster
+from deploy.plan import losses, versions
+from deploy.plan.folder import VERSION, has_cluster
 from deploy.plan.state import State
 from deploy.system import rootless
 from deploy.topology import Topology
@@ -24,6 +24,10 @@ from hardway.cli import output
 from hardway.cli.command import Command
 from hardway.cli.context import Context, use_draft
 from hardway.labs import ownstate
+
+
+def _chosen_version(arguments: argparse.Namespace) -> str | None:
+    return getattr(arguments, "kubernetes_version", None)
 
 
 def _wanted_file(
@@ -43,10 +47,10 @@ def _wanted_file(
             return clusters.DEFAULT  # until the backup is read
     if command.creates and not is_refused:
         size = (arguments.controllers, arguments.workers)
-        others = [getattr(arguments, name, None) for name in ("tracing", "ip_family", "kubernetes_version")]
+        others = [getattr(arguments, name, None) for name in ("tracing", "ip_family")]
         if any(option is not None for option in (*size, *others)):
             ownstate.refuse_other_topology(root)
-        return clusters.settle_up(given, name, root, *size, *others)
+        return clusters.settle_up(given, name, root, *size, *others, _chosen_version(arguments))
     if command.previews:
         return clusters.settle_up(given, name, root, None, None)
     return clusters.find(given, name, root)
@@ -64,7 +68,7 @@ def locate(command: Command, arguments: argparse.Namespace) -> tuple[Topology, S
     root = State(topology.DEFAULT_NAME, folder).root
     privileges.settle(root, command.name, reads=command.only_reads(arguments))
     advice.select(chosen.for_advice(root, is_bare=layout.has_bare_hosts(root)))
-    arguments.read_from = _versions(root)
+    arguments.read_from = _records(root)
     if given is None and command.bare is not None and layout.has_bare_hosts(root):
         name = arguments.name or applied.certified_name(root) or layout.DEFAULT_NAME
         return _bare_hosts(command, State(name, root))
@@ -76,17 +80,18 @@ def locate(command: Command, arguments: argparse.Namespace) -> tuple[Topology, S
             loaded = use_draft(arguments, wanted)
         else:
             loaded, arguments.topology = chosen.load(wanted), wanted
+        loaded = versions.resolved(loaded, root, _chosen_version(arguments))
         return _for_the_labs(command, loaded, root), State(loaded.name, folder)
     loaded, arguments.topology = chosen.current(root)
     state = State(loaded.name, folder)
     selection.provide_kubeconfig(loaded, state)
-    return _for_the_labs(command, loaded, root), state
+    return _for_the_labs(command, versions.resolved(loaded, root), root), state
 
 
-def _versions(root: Path) -> list[bytes | None]:
-    """Return the content of the files from which a cluster's hosts are read, or None for a missing file."""
+def _records(root: Path) -> list[bytes | None]:
+    """Return the content of the files that describe a cluster, or None for a missing file."""
     found: list[bytes | None] = []
-    for name in (APPLIED, clusters.KEPT, "pki/ca.pem"):
+    for name in (APPLIED, clusters.KEPT, VERSION, "pki/ca.pem"):
         try:
             found.append((root / name).read_bytes())
         except OSError:
@@ -96,7 +101,7 @@ def _versions(root: Path) -> list[bytes | None]:
 
 def is_outdated(context: Context) -> bool:
     """Return True if another command has changed, created or removed the cluster since `locate`."""
-    return bool(context.arguments.read_from != _versions(context.state.root))
+    return bool(context.arguments.read_from != _records(context.state.root))
 
 
 def _for_the_labs(command: Command, loaded: Topology, root: Path) -> Topology:

@@ -16,7 +16,7 @@ from deploy.machines import scripts, tokens
 from deploy.machines.packager import Packing
 from deploy.machines.reboot import Reboot
 from deploy.machines.ssh import Remote
-from deploy.plan import folder, sizes
+from deploy.plan import folder, sizes, versions
 from hardway.cli import draining
 from hardway.cli.context import Context
 
@@ -42,8 +42,10 @@ def bundle(context: Context) -> int:
     for path in paths.values():
         BUNDLE.check(path)
     sizes.refuse_too_many(context.topology, applied.load(context.state.root))
+    versions.check(context.state.root, context.topology.release)
     record = context.recorder()
     folder.claim(context.state.root, machines=True)
+    folder.record_version(context.state.root, context.topology.release)
     record()
     packing = Packing(context.topology, context.state, Reporter())
     to.mkdir(mode=0o700, parents=True, exist_ok=True)

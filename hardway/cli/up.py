@@ -91,7 +91,7 @@ def up_options(parser: argparse.ArgumentParser) -> None:
         default=os.environ.get(version.VARIABLE) or None,
         metavar="VERSION",
         help=f"the version to report and emulate, from 1.{version.MINORS[0]} to 1.{version.MINORS[-1]} "
-        f"(default: ${version.VARIABLE}, or unchanged; the newest if new)",
+        f"(default: ${version.VARIABLE}, or unchanged; the newest if new). It cannot go back",
     )
     parser.add_argument("--verbose", action="store_true", help="print every step, even in a terminal")
     parser.add_argument(

@@ -94,7 +94,7 @@ class Given:
 
     name: str = ""
     image: str = ""
-    other_version: str = ""  # it replaces the version of an image if that cannot be emulated
+    other_version: str = ""  # used without an image, or if the image's version cannot be emulated
     folder: Path  # relative paths start here
     free_port: int  # for the API server, unless the file names a port
     spare_ports: Iterable[int] = ()  # for the port mappings that name none
@@ -139,8 +139,8 @@ def translate(root: Node, given: Given) -> Translation:
     name, nodes = given.name or cluster["name"] or DEFAULT_NAME, cluster["nodes"]
     _check_name("name", name)
     draft = _start(name, cluster["networking"], given, file)
-    if release := _version(nodes, given, draft.warnings):
-        draft.topology["kubernetesVersion"] = release
+    if release := _version(nodes, given, draft.warnings) or given.other_version:
+        draft.topology["kubernetesVersion"] = version.release(release)
     mounted = list(mounts.read(nodes, file / "nodes", given.folder))
     first = [node["role"] for node in nodes].index(CONTROL_PLANE)
     template = Template(name, _minor(given.image or nodes[first]["image"], given), cluster)

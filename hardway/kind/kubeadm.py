@@ -24,7 +24,7 @@ from apimachinery.userfiles.shapes import (
     members,
 )
 from apiserver.options import BETA
-from componentbase import gates, wellknown
+from componentbase import gates, version, wellknown
 from deploy.plan.configs import CONTROL_PLANE_TAINT
 from deploy.plan.units import PKI
 from deploy.topology import fields
@@ -258,10 +258,11 @@ class Translator:
             flags["runtime-config"] = value, place
 
     def _check_gates(self, unit: str, given: Mapping[str, Any], place: Place) -> None:
+        minor = version.minor_of(self.draft.topology.get("kubernetesVersion", version.NEWEST))
         for name, value in given.items():
             origin = (place / name).or_else(self.file / "featureGates" / name)
-            if not gates.accepts(name, value):
-                raise origin.flaw(gates.refusal(name, value))
+            if not gates.accepts(name, value, minor=minor):
+                raise origin.flaw(gates.refusal(name, value, minor=minor))
             if without_effect := gates.notes({name: value}):
                 raise origin.flaw(without_effect[0])
         self._gates[unit] = dict(given)

@@ -22,7 +22,7 @@ from deploy.bringup.plan import Files, Plan
 from deploy.bringup.start import UpError
 from deploy.hosts.access import SimulatedHost
 from deploy.hosts.files import write_files
-from deploy.plan import configs
+from deploy.plan import configs, folder, versions
 from deploy.plan.steps import ENCRYPTION, HOSTS
 from deploy.plan.units import Unit
 from deploy.systemd import systemctl
@@ -66,11 +66,14 @@ class Prepare:
     def start_bare(self, images: Images) -> None:
         """Start the stopped hosts without daemons, and wait until the image archives are built.
 
-        Raises UpError.
+        Raises UpError or ValueError.
         """
         start = BareStart(self.plan, self.report)
         down = [host for host in self.plan.topology.hosts if not self.plan.control(host).is_up()]
+        root, release = self.plan.state.root, self.plan.topology.release
+        versions.check(root, release, is_running=len(down) < len(self.plan.topology.hosts))
         start.preflight(down)
+        folder.record_version(root, release)
         if down:
             start.fork(down)
         self._give()

@@ -20,7 +20,7 @@ from deploy.hosts.files import write_files
 from deploy.hosts.solo import CLUSTER, DAEMONS, DOCUMENT, HOST, NAME, TOPOLOGY, is_its_topology
 from deploy.hosts.start import HostPlan
 from deploy.images import standard
-from deploy.plan import configs, steps
+from deploy.plan import configs, folder, steps, versions
 from deploy.plan.state import IMAGES, State
 from deploy.plan.units import ETC, units_for
 from deploy.system.background import Background
@@ -87,28 +87,29 @@ def start(state: State) -> None:
     with state.lock():
         clusters.write(state.root, DOCUMENT)  # `shell`, `down` and `clean` read the topology from there
         state.make()
+        folder.record_version(state.root, release := versions.kept(state.root))
         if not plan.control(HOST).is_up():
             starting = SoloStart(plan, report)
             starting.preflight([HOST])
             starting.fork([HOST])
         # This folder comes first in the PATH, because a later folder may contain the real etcd.
-        programs = {f"{PROGRAMS}/{name}": (launcher(name).encode(), 0o755) for name in DAEMONS}
+        programs = {f"{PROGRAMS}/{name}": (launcher(name, release).encode(), 0o755) for name in DAEMONS}
         write_files(plan.root(HOST), programs)
         _import_images(plan)
 
 
 def _import_images(plan: Plan) -> None:
     """Import the basic images into both containerd namespaces: the one for pods, and the default of `ctr`."""
-    folder = plan.state.images
-    work = Background("building basic images", lambda: standard.build_basic(folder)).start()
-    imported = ImageImport(plan, HOST, Building("basic images", work, standard.basic(folder)))
+    images = plan.state.images
+    work = Background("building basic images", lambda: standard.build_basic(images)).start()
+    imported = ImageImport(plan, HOST, Building("basic images", work, standard.basic(images)))
     try:
         missed = pursue([Goal("images", imported)], timeout=START_TIMEOUT, on_reached=lambda goal: None)
     finally:
         work.abandon()
     if missed:
         raise UpError(f"{NAME} has no images: {missed[0].problem}")
-    archive = f"{IMAGES}/{standard.basic(folder).path.name}"
+    archive = f"{IMAGES}/{standard.basic(images).path.name}"
     process = plan.control(HOST).start(["timeout", f"{START_TIMEOUT:g}", "ctr", "images", "import", archive])
     output, _ = process.communicate()
     if process.returncode != 0:

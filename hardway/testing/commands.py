@@ -71,7 +71,7 @@ def _api_options(parser: argparse.ArgumentParser) -> None:
         default=NODES,
         help="number of simulated nodes at level nodes (default: %(default)s)",
     )
-    add("--kubernetes-version", default="", metavar="VERSION", help="emulate 1.34 or 1.35")
+    add("--kubernetes-version", default="", metavar="VERSION", help="an older version to emulate")
     add("--port", type=int, default=0, help="port on 127.0.0.1 (default: any free port)")
     add("--ready-file", type=Path, help="write the kubeconfig to this file once the API is ready")
     add("--install", type=Path, action="append", default=[], help="a manifest or a folder to apply first")

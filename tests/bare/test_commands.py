@@ -11,6 +11,7 @@ import pytest
 from deploy.bare import cluster, layout
 from deploy.bare.cluster import Cluster
 from deploy.bringup.start import UpError
+from deploy.plan import folder
 from deploy.plan.state import State
 from hardway.cli import app, bare, commandline, lookup, table
 from pki import kubeconfig
@@ -81,6 +82,19 @@ def test_a_cluster_is_built_once_and_keeps_its_options(
         typed("up --kubeadm --control-planes 3")
 
 
+def test_hosts_keep_their_version_and_do_not_change_it_while_they_run(hosts: ScriptedHosts) -> None:
+    STATE.make()
+    (STATE.root / "hosts").mkdir(exist_ok=True)
+    (shared := STATE.root / layout.SHARED).mkdir()
+    (shared / "format").touch()
+    (STATE.root / folder.VERSION).unlink(missing_ok=True)  # as 0.10.0 has left them
+    assert typed("up") == 0
+    assert (shared / "keys" / layout.VERSION_DROP_IN).read_text().endswith("_VERSION=v1.36.0\n")
+    assert (shared / "downloads/kubeadm/version").read_text() == "v1.36.0\n"
+    with pytest.raises(ValueError, match=r"to change it to v1\.37\.0, run `hardway .*bare down`"):
+        typed("up --kubernetes-version 1.37")
+
+
 def test_a_new_cluster_that_does_not_become_ready_is_an_error(hosts: ScriptedHosts) -> None:
     hosts.respond("limit=*", "exit 1")
     with pytest.raises(UpError, match="the wait for the cluster failed"):
@@ -91,8 +105,7 @@ def test_a_mistake_is_refused_before_anything_is_made(machine: PrivateMachine) -
     STATE.root.parent.mkdir()
     machine.hide_programs()
     for line, before, message in (
-        ("up --control-planes 2", (), "need --kubeadm"),
-        ("up --kubernetes-version 1.35", (), "need --kubeadm"),
+        ("up --control-planes 2", (), "needs --kubeadm"),
         ("up --copy /run/nothing", (), "does not exist"),
         ("up --copy /run", (), "contains the hosts' own state folder"),
         ("up --name Big", (), "lower-case"),

@@ -36,6 +36,7 @@ def host(machine: PrivateMachine) -> PrivateMachine:
         machine.write(KEYS / name, name)
     machine.write(KEYS / layout.TRUSTED, "ca.pem")
     machine.write(KEYS / layout.PROXY_DROP_IN, "")
+    machine.write(KEYS / layout.VERSION_DROP_IN, "version")
     return machine
 
 
@@ -76,6 +77,7 @@ def test_a_host_has_its_own_settings_and_only_listed_ones_of_the_machine(
     assert Path("/root/.ssh/authorized_keys").read_text() == "ssh.pub"
     assert Path("/etc/ssh/agent_key").exists() is (name == "jumpbox")
     assert Path("/usr/local/share/ca-certificates/hardway.crt").read_text() == AUTHORITIES.read_text()
+    assert Path(f"{UNITS}.conf.d/hardway-version.conf").read_text() == "version"
     assert all(map(os.path.isdir, (*provision.FOLDERS, "/var/log/journal", "/lib/modules")))
     places = ("/root", "/root/.ssh", "/etc/passwd", UNITS / "ssh.service", "/usr/sbin/modprobe")
     assert list(map(mode, places)) == [0o700, 0o700, 0o644, 0o644, 0o755]

@@ -41,9 +41,11 @@ def test_the_test_api_runs_as_1_34() -> None:
         assert (served["minor"], served["emulationMinor"]) == ("34", "34")
 
 
-@pytest.mark.parametrize("text", ["1.33", "1.37.0", "v1.35.01", "1.35.0; true", "latest"])
+@pytest.mark.parametrize(
+    "text", ["1.33", f"1.{version.MINORS[-1] + 1}.0", "v1.35.01", "1.35.0; true", "latest"]
+)
 def test_other_versions_are_refused(text: str) -> None:
-    with pytest.raises(ValueError, match=r"not a version between 1\.34 and 1\.36"):
+    with pytest.raises(ValueError, match=rf"not a version between 1\.34 and 1\.{version.MINORS[-1]}"):
         start(version=text)
 
 

@@ -24,6 +24,7 @@ FILES = " ".join(
 IDENTITY = "cat /etc/machine-id /etc/hosts /etc/ssh/*.pub"
 PULL = "curl -fsS https://registry.k8s.io/v2/pause/manifests/3.10"
 GET = "eventually etcdctl get --print-value-only word"
+VERSION = "/srv/downloads/controller/kube-apiserver --version"
 RESTORE = """\
 systemctl stop etcd
 mv /var/lib/etcd /var/lib/etcd-old
@@ -42,6 +43,7 @@ def test_a_reader_goes_on_with_all_files_data_and_snapshots(release: Version, tm
             then.chapter(number)
         assert str(release.tree) in then.sh("server", "cat /usr/local/bin/etcd")
         then.sh("server", "etcdctl put word saved; etcdctl snapshot save snapshot.db; etcdctl put word later")
+        version = then.sh("server", VERSION)
         identity = then.sh("node-0", f"touch {FILES}; {IDENTITY}")
 
         if not release.is_current:
@@ -56,6 +58,7 @@ def test_a_reader_goes_on_with_all_files_data_and_snapshots(release: Version, tm
         assert today.sh("jumpbox", f"ssh node-0 'cat {FILES} && {IDENTITY}'") == identity
         assert int(today.sh("node-0", f"{PULL} > /dev/null; grep -c BEGIN /etc/ssl/certs/*.crt")) > 1
         assert today.sh("server", GET) == "later\n"
+        assert today.sh("server", f"systemd-run --quiet --wait --pipe {VERSION}") == version
         mistakes.is_complete(today, 7)
         assert "leader" in today.tool("status", code=4)
         today.sh("server", RESTORE)

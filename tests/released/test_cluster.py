@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
@@ -14,6 +15,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from componentbase.version import NEWEST, SOURCE_VERSION
 from deploy.system import debs, packages
 from tests.e2e.cluster import Cluster, eventually, run
 from tests.released import environments
@@ -48,9 +50,33 @@ spec:
       containers:
       - name: main
         image: busybox:1.35
-        command: [sleep, "3600"]
+        command: [httpd, -f, -p, "8080", -h, /data]
         envFrom: [{secretRef: {name: kept}}]
         volumeMounts: [{name: data, mountPath: /data}]
+"""
+# The client's log has a line for each request. It gets the Service's address from its environment.
+CLIENT = """
+apiVersion: v1
+kind: Service
+metadata: {name: kept}
+spec: {selector: {app: kept}, ports: [{port: 8080}]}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: client}
+spec:
+  selector: {matchLabels: {app: client}}
+  template:
+    metadata: {labels: {app: client}}
+    spec:
+      terminationGracePeriodSeconds: 1
+      containers:
+      - name: main
+        image: busybox:1.35
+        command:
+        - sh
+        - -c
+        - while sleep 0.2; do wget -qO- -T 10 $KEPT_SERVICE_HOST:8080/file || echo failed; done
 """
 
 
@@ -84,6 +110,49 @@ def runs_containerd(cluster: Cluster, program: str | Path) -> bool:
     return packages.version_in(reported) == packages.version_in(packages.says(program, "--version"))
 
 
+def versions(cluster: Cluster) -> set[str]:
+    """The versions of Kubernetes that the API and the nodes report."""
+    nodes = {node["status"]["nodeInfo"]["kubeletVersion"] for node in cluster.get("nodes")["items"]}
+    return {json.loads(cluster.kubectl("get", "--raw", "/version"))["gitVersion"], *nodes}
+
+
+def pods_of_the_application(cluster: Cluster) -> dict[str, int]:
+    """The restart count of each ready pod, by its UID."""
+    pods = cluster.get("pods", "--selector=app in (kept, client)")["items"]
+    return {
+        pod["metadata"]["uid"]: container["restartCount"]
+        for pod in pods
+        for container in pod["status"].get("containerStatuses", ())
+        if container["ready"]
+    }
+
+
+def responses(cluster: Cluster) -> list[str]:
+    return cluster.kubectl("logs", "client-0").splitlines()
+
+
+@contextlib.contextmanager
+def changed_to_the_newest_version(cluster: Cluster) -> Iterator[None]:
+    """After one restart by `down` and `up`, the same pods serve every request until the block ends."""
+    eventually("both pods are ready", lambda: len(pods_of_the_application(cluster)) == 2, 120)
+    eventually("the client is served", lambda: responses(cluster)[-1:] == ["written"], 120)
+    before, (old,) = pods_of_the_application(cluster), versions(cluster)
+    cluster.hardway("down")
+    cluster.hardway("up", f"--kubernetes-version={NEWEST}")
+    restarted = {uid: count + 1 for uid, count in before.items()}
+    eventually("the same pods run again", lambda: pods_of_the_application(cluster) == restarted, 120)
+    eventually("the client is served again", lambda: responses(cluster)[-1:] == ["written"], 120)
+    served = len(responses(cluster))
+    assert versions(cluster) == {SOURCE_VERSION}
+    if old != SOURCE_VERSION:
+        back = f"--kubernetes-version={old.partition('+')[0]}"
+        assert "cannot go back" in cluster.hardway("up", back, code=1)
+    yield
+    since = responses(cluster)[served:]
+    print(len(since), "requests since the change")
+    assert set(since) == {"written"} and pods_of_the_application(cluster) == restarted
+
+
 def run_its_blocks(release: Version, cluster: Cluster) -> None:
     blocks = dict(pages.RUN.findall(release.page("README.md") + release.page("docs/clients.md")))
     server = cluster.kubectl("config", "view", "--minify", "-o", "jsonpath={.clusters[0].cluster.server}")
@@ -108,21 +177,21 @@ def run_its_fault_from_python(release: Version, cluster: Cluster) -> None:
 
 
 def gain_ipv6(cluster: Cluster) -> None:
-    """The pod then has both families and its data, and the Services keep their addresses."""
+    """The pod then has both families and its data, and the Services and the version stay as they are."""
 
     def service_addresses() -> dict[str, list[str]]:
         services = cluster.get("services", "--all-namespaces")["items"]
         return {each["metadata"]["uid"]: each["spec"]["clusterIPs"] for each in services}
 
     addresses, released_topology = service_addresses(), cluster.topology.read_text()
-    document = yaml.safe_load(released_topology)
+    document, before = yaml.safe_load(released_topology), versions(cluster)
     document["network"]["ipFamily"] = "dual"
     cluster.hardway("down")
     cluster.topology.write_text(yaml.safe_dump(document))
     cluster.hardway("up")
     eventually("the pod has IPv6", lambda: "inet6 fd00:" in inside(cluster, "ip address"), 120)
     assert inside(cluster, "echo $word; cat /data/file") == "released\nwritten\n"
-    assert service_addresses() == addresses
+    assert service_addresses() == addresses and versions(cluster) == before
     cluster.hardway("clean")
     cluster.topology.write_text(released_topology)
 
@@ -142,7 +211,11 @@ def test_its_state_and_its_backup_open(release: Version, cluster: Cluster) -> No
     cluster.kubectl("rollout", "status", "deployment/kept", "--timeout=120s", timeout=150)
     inside(cluster, "echo written > /data/file")
     eventually("every API is served", lambda: "pods.metrics.k8s.io" in routes(cluster))
-    served = routes(cluster)
+    served, its_version = routes(cluster), versions(cluster)
+    is_newest = release.commit == RELEASES[-1]  # the one cluster that every run starts
+    if is_newest:
+        cluster.kubectl("apply", "-f", "-", stdin=CLIENT)
+        cluster.kubectl("rollout", "status", "statefulset/client", "--timeout=120s", timeout=150)
     if has_backups:
         run([*then, "backup", str(backup)])
     assert release.is_current or "run `hardway down` and `hardway up`" in cluster.hardway("up", code=1)
@@ -156,17 +229,20 @@ def test_its_state_and_its_backup_open(release: Version, cluster: Cluster) -> No
     )
     eventually("every API is served", lambda: "pods.metrics.k8s.io" in routes(cluster))
     assert runs_containerd(cluster, "containerd")
+    assert versions(cluster) == its_version
     assert served - routes(cluster) <= {BETA, f"/apis/{BETA}"}
     assert cluster.get("ingressclass", "hardway")["spec"] == {"controller": "hardway.dev/ingress"}
-    if release.commit == RELEASES[-1]:  # the one cluster that every run starts
+    if is_newest:
         promised = environments.built(PROMISED)
-        run_its_blocks(promised, cluster)
-        run_its_fault_from_python(promised, cluster)
+        with changed_to_the_newest_version(cluster):
+            run_its_blocks(promised, cluster)
+            run_its_fault_from_python(promised, cluster)
     gain_ipv6(cluster)
 
     if has_backups:
         cluster.hardway("restore", str(backup))
         cluster.hardway("up")
         eventually("the pod runs again", lambda: inside(cluster, "echo $word") == "released\n", 120)
+        assert versions(cluster) == its_version
         if "--without volumes" in manual:
             assert inside(cluster, "cat /data/file") == "written\n"

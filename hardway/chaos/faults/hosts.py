@@ -9,6 +9,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from componentbase import version
 from deploy.access.control import HostDown
 from deploy.system import external
 from hardway.chaos.cluster import Cluster
@@ -56,7 +57,8 @@ def power_on(cluster: Cluster, hosts: Sequence[str]) -> None:
     if down := [host for host in hosts if not cluster.is_up(host)]:
         program = [sys.executable, "-m", "hardway.chaos.faults.poweron"]
         command = [*program, str(cluster.topology_file), str(cluster.state.root), *down]
-        name, environment = f"power on {', '.join(down)}", external.python_environment()
+        name = f"power on {', '.join(down)}"
+        environment = external.python_environment() | {version.VARIABLE: cluster.topology.release}
         run_program(command, POWER_ON_TIMEOUT, name, shorten=external.last_line, env=environment)
 
 

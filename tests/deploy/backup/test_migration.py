@@ -56,7 +56,7 @@ def backup(folder: Path, about: About) -> Path:
         (About(1, "lab", {}), OF_FORMAT_1),
         (About(2, "lab", {}), [VOLUME, KEY]),
         (About(2, "lab", {}, ["volumes"]), [KEY]),
-        *((About(number, "lab", {}, lacks=["listed"]), ["listed"]) for number in (3, 4, archive.FORMAT)),
+        *((About(number, "lab", {}, lacks=["listed"]), ["listed"]) for number in (3, 4, 5, archive.FORMAT)),
     ],
 )
 def test_each_format_lists_what_it_lacks(tmp_path: Path, about: About, lacks: list[str]) -> None:

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from componentbase.version import NEWEST
 from deploy import topology
 from deploy.backup import archive, building, save
 from deploy.bringup import applied, clusters, doctor, registries
@@ -21,7 +22,8 @@ from deploy.hosts.edits import Edits
 from deploy.images import stored
 from deploy.images.cleanup import Workers
 from deploy.images.load import Loader
-from deploy.plan import sizes
+from deploy.plan import folder as state_folder
+from deploy.plan import sizes, versions
 from deploy.plan.state import State
 from deploy.topology import Topology
 from hardway.cli.app import main
@@ -54,6 +56,32 @@ def next_topology(state: State) -> Topology:
     found = topology.load(applied.named_file(state.root) or clusters.find(None, None, state.root))
     assert found == applied.load(state.root)
     return found
+
+
+@pytest.mark.parametrize(
+    ("number", "saved", "given", "expected"),
+    [
+        (archive.FORMAT, "", "", NEWEST),
+        (archive.FORMAT, "1.35", "", "v1.35.0"),
+        (archive.FORMAT, "1.35", "1.36", "v1.36.0"),
+        (archive.FORMAT, "1.36", "1.35", None),
+        (5, "", "", "v1.36.0"),
+        (5, "1.35", "", "v1.35.0"),
+    ],
+)
+def test_a_restored_cluster_has_the_version_of_its_backup(
+    mine: Old, monkeypatch: pytest.MonkeyPatch, number: int, saved: str, given: str, expected: str | None
+) -> None:
+    with monkeypatch.context() as patch:
+        if number < archive.FORMAT:
+            patch.setattr(save, "About", lambda _, *fields: archive.About(number, *fields[:-1]))
+        back_up(mine, **({"kubernetesVersion": saved} if saved else {}))
+    (file := mine.file.with_name("given.yaml")).write_text(f"kubernetesVersion: '{given}'" if given else "{}")
+    state_folder.record_version(mine.state.root, "v1.37.1")
+    line = ["--state", str(mine.state.root), "--topology", str(file), "restore", "--replace", str(mine.file)]
+    assert main(line) == (0 if expected else 1)
+    assert versions.kept(mine.state.root) == (expected or "v1.37.1")
+    assert not expected or state_folder.recorded_version(mine.state.root / "kept/before-restore") == "v1.37.1"
 
 
 def write(base: Path, contents: Mapping[str, str]) -> None:

@@ -20,7 +20,7 @@ from deploy.bringup.up import BringUp
 from deploy.gateway import router
 from deploy.hosts import started
 from deploy.images import origins, standard
-from deploy.plan import configs, losses, steps
+from deploy.plan import configs, folder, losses, steps
 from deploy.plan.units import CLOUD_CONFIG
 from deploy.topology import ROUTER, Topology
 from pki import layout
@@ -69,6 +69,17 @@ def test_up_does_what_is_missing(running: Running) -> None:
     assert server.find("/apis/storage.k8s.io/v1/storageclasses/local-path")
     assert running.cluster.cordoned() == [] and running.said("warning") == running.said("former") == []
     assert origins.recall(hosts.state, Plan(SMALL, hosts.state).daemons_image.references[0])
+
+
+def test_up_records_the_version_and_does_not_go_back(running: Running) -> None:
+    root = running.hosts.state.root
+    folder.record_version(root, "v1.36.0")
+    assert running.up() == [] and folder.recorded_version(root) == SMALL.release
+    (root / "hosts/controller-0/var-lib/etcd/member").mkdir(parents=True, exist_ok=True)
+    older = BringUp(Plan(replace(SMALL, kept_version="v1.36.0"), running.hosts.state), Lines())
+    with pytest.raises(ValueError, match=r"cannot go back to v1\.36\.0"):
+        older.run(pytest.fail)
+    assert folder.recorded_version(root) == SMALL.release
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 from apimachinery.userfiles.nodes import Invalid
+from componentbase.version import MINORS, NEWEST
 from deploy.gateway import plan
 from deploy.plan import configs
 from deploy.plan.units import units_for
@@ -25,6 +26,11 @@ def test_the_default_is_one_node_that_runs_everything_without_addons_that_kind_l
     assert (found.network.pod_ranges, found.network.cluster_dns) == ("10.244.0.0/16", "10.96.0.10")
     assert found.left_out == {"metrics", "ingress", "webui"} and found.network.load_balancers is None
     assert (found.outside, found.default_storage_class) == (("127.0.0.1", 40000), "standard")
+
+
+def test_an_older_image_still_has_a_removed_gate() -> None:
+    found = parsed("featureGates: {SidecarContainers: true}", image="kindest/node:v1.36.1")
+    assert found.feature_gates == {"SidecarContainers": True}
 
 
 def test_nodes_have_kinds_names_and_only_workers_take_ordinary_pods() -> None:
@@ -49,6 +55,7 @@ def test_the_option_replaces_the_name_in_the_file(name: str) -> None:
     ("in_file", "option", "release"),
     [
         ("kindest/node:v1.34.2@sha256:abc", "", "v1.34.2"),
+        ("kindest/node:v1.37.0", "", "v1.37.0"),
         ("mirror.example.org/kindest/node:v1.35.0", "", "v1.35.0"),
         ("kindest/node:v1.27.3", "kindest/node:v1.35.1", "v1.35.1"),
     ],
@@ -190,8 +197,9 @@ def test_mirrors() -> None:
         ),
         (
             "nodes: [{image: 'kindest/node:v1.99.0'}]",
-            "kindest/node:v1.36.0, or set HARDWAY_KUBERNETES_VERSION=1.36",
+            f"kindest/node:{NEWEST}, or set HARDWAY_KUBERNETES_VERSION=1.{MINORS[-1]}",
         ),
+        ("featureGates: {SidecarContainers: true}", "which 1.37 has removed"),
         ("featureGates: {Bygone: true}", "featureGates.Bygone: unrecognized"),
         ("networking: {ipFamily: ipv6}", "use dual"),
         ("networking: {podSubnet: 'fd00::/56'}", "needs `ipFamily: dual`"),

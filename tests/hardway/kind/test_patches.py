@@ -31,7 +31,7 @@ def containerd(*texts: str) -> str:
     return yaml.safe_dump({"containerdConfigPatches": list(texts)})
 
 
-@pytest.mark.parametrize("image", ["kindest/node:v1.35.0", "kindest/node:v1.36.0"])
+@pytest.mark.parametrize("image", ["kindest/node:v1.35.0", "kindest/node:v1.37.0"])
 def test_names_add_up_and_flags_are_merged_by_name(image: str) -> None:
     first = server("{certSANs: [one.test], extraArgs: {v: '3', event-ttl: 2h, audit-log-maxage: '1'}}")
     second = server("{certSANs: [two.test, one.test], extraArgs: {v: '4', event-ttl: null}}")
@@ -47,6 +47,7 @@ def test_names_add_up_and_flags_are_merged_by_name(image: str) -> None:
     [
         *(("v1.36.0", "v1beta3", False), ("v1.35.0", "v1beta3", True), ("v1.35.0", "v1beta2", False)),
         *(("v1.29.0", "v1beta3", True), ("v1.21.0", "v1beta2", True)),
+        ("v1.37.0", "v1beta3", False),
         ("v1.36.0", "v1beta4", False),  # that version has no mappings of flags
     ],
 )
