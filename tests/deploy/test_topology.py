@@ -166,7 +166,7 @@ def test_a_file_without_hosts_changes_only_what_it_names(tmp_path: Path) -> None
     [
         ({"featureGates": {"Imagevolume": True}}, "unrecognized feature gate"),
         ({"featureGates": {"ContainerCheckpoint": True}}, "is not implemented"),
-        ({"featureGates": {"ClusterTrustBundle": True}}, "only the API server has it"),
+        ({"featureGates": {"ContainerStopSignals": True}}, "only the API server has it"),
         ({"kubernetesVersion": "1.20"}, "is not a version from 1.34"),
         ({"kind": "Cluster", "apiVersion": "kind.x-k8s.io/v1alpha4"}, "hardway-kind create cluster"),
     ],
