@@ -19,6 +19,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, NoReturn
 
+from componentbase.version import MINOR
+
 _UNIT_SECONDS = {
     "ns": 1e-9,
     "us": 1e-6,
@@ -118,6 +120,7 @@ class _Flag:
     choices: tuple[str, ...] = ()
     ignored: str = ""  # the reason why the flag has no effect
     refused: bool = False
+    removed: int | None = None  # the minor version of Kubernetes from which the flag is an error
     holds: tuple[Any, ...] = ()  # the values of an ignored or refused flag that are true here
 
     @property
@@ -278,15 +281,19 @@ class Flags:
 
         self._add(_Flag(name, list(default), help, "strings", convert))
 
-    def ignore(self, reason: str, table: str) -> None:
-        """Accept the flags of the table, and report that they have no effect."""
-        for flag in _table(table):
-            self._add(replace(flag, ignored=reason))
+    def ignore(self, reason: str, table: str, *, removed: int | None = None) -> None:
+        """Accept the flags of the table, and report that they have no effect.
 
-    def refuse(self, table: str) -> None:
+        With `removed=37`, only a daemon of a version before 1.37 accepts them.
+        """
+        reason += f"; an error from 1.{removed} on" if removed else ""
+        for flag in _table(table):
+            self._add(replace(flag, ignored=reason, removed=removed))
+
+    def refuse(self, table: str, *, removed: int | None = None) -> None:
         """Accept the flags of the table only with their defaults."""
         for flag in _table(table):
-            self._add(replace(flag, refused=True))
+            self._add(replace(flag, refused=True, removed=removed))
 
     def _add(self, flag: _Flag, short: str = "") -> None:
         if flag.name in self._flags:
@@ -376,6 +383,8 @@ class Flags:
             flag = self._flags.get(name[2:].replace("_", "-"))
             if flag is None:
                 raise FlagError(f"unknown flag: {name}")
+            if flag.removed is not None and flag.removed <= MINOR:
+                raise FlagError(f"unknown flag: {name}, which 1.{flag.removed} has removed")
             return flag
         if name.startswith("-") and name[1:] in self._short:
             return self._flags[self._short[name[1:]]]

@@ -71,6 +71,7 @@ def declare_flags() -> Flags:
         "Kubernetes does not use it either",
         """boot-id-file=/proc/sys/kernel/random/boot_id
         machine-id-file=/etc/machine-id,/var/lib/dbus/machine-id""",
+        removed=37,
     )
     flags.refuse("init-only=false write-config-to=")
     return flags

@@ -170,21 +170,25 @@ def declare(flags: Flags) -> None:
     for name, (field, output_format) in FIELDS.items():
         output_format.declare(flags, name, help=f"overrides {field} of the file of --config")
     flags.ignore("the container runtime chooses the sandbox image", "pod-infra-container-image=")
+    cadvisor = "it configures cAdvisor, and statistics come from the container runtime"
+    flags.ignore(cadvisor, "runtime-cgroups= housekeeping-interval=10s")
     flags.ignore(
-        "it configures cAdvisor, and statistics come from the container runtime",
+        cadvisor,
         """application-metrics-count-limit=100 boot-id-file=/proc/sys/kernel/random/boot_id
         container-hints=/etc/cadvisor/container_hints.json containerd=/run/containerd/containerd.sock
         containerd-namespace=k8s.io enable-load-reader=false event-storage-age-limit=default=0
-        event-storage-event-limit=default=0 global-housekeeping-interval=1m housekeeping-interval=10s
-        log-cadvisor-usage=false machine-id-file=/etc/machine-id,/var/lib/dbus/machine-id runtime-cgroups=
+        event-storage-event-limit=default=0 global-housekeeping-interval=1m
+        log-cadvisor-usage=false machine-id-file=/etc/machine-id,/var/lib/dbus/machine-id
         storage-driver-buffer-duration=1m storage-driver-db=cadvisor storage-driver-host=localhost:8086
         storage-driver-secure=false storage-driver-table=stats storage-driver-user=root""",
+        removed=37,
     )
+    flags.refuse("storage-driver-password=root", removed=37)
     flags.refuse(
         """exit-on-lock-contention=false experimental-allocatable-ignore-eviction=false
         experimental-mounter-path= image-credential-provider-bin-dir= image-credential-provider-config=
         lock-file= maximum-dead-containers=-1 maximum-dead-containers-per-container=1
-        minimum-container-ttl-duration=0s storage-driver-password=root"""
+        minimum-container-ttl-duration=0s"""
     )
 
 

@@ -178,3 +178,13 @@ def test_the_syntax_of_etcd() -> None:
     assert with_tables(go_flag=True).parse_or_raise(["-workers", "3"]).workers == 3
     with pytest.raises(FlagError, match="flag provided but not defined: -nothing"):
         with_tables(go_flag=True).parse_or_raise(["--nothing=1"])
+
+
+def test_a_removed_flag_is_accepted_only_by_older_versions(monkeypatch: pytest.MonkeyPatch) -> None:
+    flags = Flags("daemon", "")
+    flags.ignore("no reason", "old=1", removed=37)
+    monkeypatch.setattr("componentbase.flags.MINOR", 36)
+    assert flags.parse_or_raise(["--old=2"]).changed("old")
+    monkeypatch.setattr("componentbase.flags.MINOR", 37)
+    with pytest.raises(FlagError, match=r"unknown flag: --old, which 1\.37 has removed"):
+        flags.parse_or_raise(["--old=2"])

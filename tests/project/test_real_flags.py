@@ -19,6 +19,7 @@ from kubelet.config import flags as kubelet_flags
 from kubeproxy import config as proxy_file
 from kubeproxy import options as proxy
 from scheduler import app as scheduler
+from tests.support.needs import version_of
 
 pytestmark = pytest.mark.slow
 
@@ -63,7 +64,9 @@ def test_every_flag_is_known(program: str) -> None:
 
 
 @pytest.mark.parametrize("program", PROGRAMS)
-def test_every_default_is_accepted(program: str) -> None:
+def test_every_default_is_accepted(program: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    if program != "etcd":  # a later version may have removed the flag
+        monkeypatch.setattr("componentbase.flags.MINOR", version_of(program)[1])
     flags, refused, given = OURS[program](), [], list(defaults(program))
     for flag in given:
         try:
