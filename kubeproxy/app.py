@@ -27,6 +27,7 @@ from componentbase.health import Health, respond
 from componentbase.http import server
 from componentbase.zpages import COMMON, Pages, WithPages
 from kubeclient import transport
+from kubeclient.events import WARNING, EventRecorder
 from kubeclient.informer import InformerFactory
 from kubeclient.reload import reconnecting
 from kubeclient.resources import SERVICECIDRS
@@ -34,7 +35,7 @@ from kubeclient.rest import NotInCluster, RestClient
 from kubeproxy import backends, bridgefilter, conntrack, iptables, metrics
 from kubeproxy.backends import Mode
 from kubeproxy.compiler import Settings
-from kubeproxy.config import PRIMARY, Config, ConfigError
+from kubeproxy.config import PRIMARY, Config, ConfigError, mode_warnings
 from kubeproxy.family import IPV4, IPV6, IPFamily
 from kubeproxy.healthcheck import HealthChecks
 from kubeproxy.metaproxy import MetaProxy
@@ -82,6 +83,9 @@ def main(argv: Sequence[str]) -> int:
         )
     pages = Pages("kube-proxy", values.texts(), (*COMMON, "/proxyMode"))
     with features.configured([*config.feature_gates, *values.feature_gates]):
+        if config.mode == "ipvs" and not features.enabled("KubeProxyIPVS"):
+            logger.error("configuration: mode: ipvs needs the feature gate KubeProxyIPVS")
+            return 1
         return tasks.run(lambda: run(config, kubeconfig, node.strip().lower(), pages))
 
 
@@ -110,10 +114,14 @@ async def _run_with_present_addresses(config: Config, kubeconfig: str, node: str
     """Run the proxy until `nodePortAddresses: [primary]` means other addresses."""
     async with contextlib.AsyncExitStack() as stack:
         modes: dict[Settings, Mode] = {}
+        primary: dict[IPFamily, tuple[str, ...]] = {}
+        ranges = [each for each in config.node_port_addresses if each != PRIMARY]
         for family in served_families(config):
+            if PRIMARY in config.node_port_addresses:
+                primary[family] = await _primary_ranges(config, kubeconfig, node, family)
             settings = Settings(
                 family.ranges(config.cluster_cidrs),
-                await _node_port_ranges(config, kubeconfig, node, family),
+                family.merged_ranges([*ranges, *primary.get(family, ())]),
                 config.masquerade_all,
                 config.conntrack.tcp_be_liberal,
                 family=family,
@@ -122,9 +130,8 @@ async def _run_with_present_addresses(config: Config, kubeconfig: str, node: str
                 backends.chosen(config.mode, settings, config.ipvs)
             )
         serve = partial(_serve, config, modes, kubeconfig, node, pages)
-        if config.node_port_addresses == (PRIMARY,):
-            served = {settings.family: settings.node_port_networks for settings in modes}
-            serve = partial(_until_addresses_change, serve, config, kubeconfig, node, served)
+        if primary:
+            serve = partial(_until_addresses_change, serve, config, kubeconfig, node, primary)
         await reconnecting(kubeconfig, serve)
 
 
@@ -152,9 +159,7 @@ def served_families(config: Config) -> tuple[IPFamily, ...]:
     return (IPV4,)
 
 
-async def _node_port_ranges(config: Config, kubeconfig: str, node: str, family: IPFamily) -> tuple[str, ...]:
-    if config.node_port_addresses != (PRIMARY,):
-        return family.ranges(config.node_port_addresses)
+async def _primary_ranges(config: Config, kubeconfig: str, node: str, family: IPFamily) -> tuple[str, ...]:
     async with _connect(config, kubeconfig) as client:
         address = await wait_for_primary_ip(client, node, RealClock(), family)
     return ranges_of(address, family)
@@ -214,6 +219,7 @@ async def _serve(
             if config.mode == "nftables":
                 group.create_task(_follow_service_cidrs(client, proxy), name="service-cidrs")
             group.create_task(_after_first_sync(proxy, config, families), name="after-first-sync")
+            group.create_task(_warn_about_mode(client, proxy, config, node), name="events")
             metrics_app = WithPages(Metrics(config.mode, proxy, agent), pages, config.enable_profiling)
             group.create_task(_listen(config.healthz_bind_address, Healthz(proxy, agent)), name="healthz")
             group.create_task(_listen(config.metrics_bind_address, metrics_app), name="metrics")
@@ -233,11 +239,28 @@ async def _follow_service_cidrs(client: RestClient, proxy: MetaProxy) -> None:
     await factory.run()
 
 
-async def _after_first_sync(proxy: MetaProxy, config: Config, families: Sequence[IPFamily]) -> None:
-    """Configure conntrack, whose module our rules have loaded, and remove what another mode left behind."""
+async def _first_sync(proxy: MetaProxy) -> None:
     first = asyncio.Event()
     proxy.on_synced.append(lambda _: first.set())
     await first.wait()
+
+
+async def _warn_about_mode(client: RestClient, proxy: MetaProxy, config: Config, node: str) -> None:
+    """Log the warnings, and record them as events of the Node. That waits for the first rules."""
+    if not (warnings := mode_warnings(config)):
+        return
+    await _first_sync(proxy)
+    recorder = EventRecorder(client, "kube-proxy", node)
+    for reason, message in warnings.items():
+        logger.warning("%s", message)
+        # `kubectl describe node` also finds events with the Node's name as their uid.
+        recorder.event({"kind": "Node", "metadata": {"name": node, "uid": node}}, WARNING, reason, message)
+    await recorder.run()
+
+
+async def _after_first_sync(proxy: MetaProxy, config: Config, families: Sequence[IPFamily]) -> None:
+    """Configure conntrack, whose module our rules have loaded, and remove what another mode left behind."""
+    await _first_sync(proxy)
     if config.mode != "userspace":
         await asyncio.to_thread(conntrack.configure, config.conntrack, os.cpu_count() or 1)
     await backends.retire_others(config.mode, families)

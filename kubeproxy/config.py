@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import ipaddress
 import math
 from collections.abc import Mapping
@@ -23,6 +24,7 @@ class ConfigError(ValueError):
 
 USUAL_SCHEDULER = "rr"
 PRIMARY = "primary"  # in nodePortAddresses: the first address of the Node
+LOCALHOST, ALL = "localhost", "all"  # its other keywords
 DEFAULT_MODE = "iptables"  # as upstream; a topology always names its mode
 MIN_SYNC_PERIOD, SYNC_PERIOD = 1.0, 30.0
 
@@ -52,6 +54,7 @@ class Config:
     """The settings of one proxy. Durations are seconds; an empty bind address turns the listener off."""
 
     mode: str = DEFAULT_MODE
+    mode_is_default: bool = dataclasses.field(default=False, compare=False)
     kubeconfig: str = ""
     master: str = ""  # the flag of that name; the file has no such field
     enforces_policies: bool = True  # the flag `--policies`, likewise
@@ -170,6 +173,7 @@ def parse(document: Mapping[str, Any], default_mode: str = DEFAULT_MODE) -> Conf
     defaults = Config()
     return Config(
         mode=mode,
+        mode_is_default=not document.get("mode"),
         kubeconfig=str(client.get("kubeconfig") or ""),
         qps=float(client.get("qps") or 0),
         burst=int(client.get("burst") or 0),
@@ -249,7 +253,20 @@ def _notes(document: Mapping[str, Any]) -> tuple[str, ...]:
             notes.append(f"{path} changes nothing: {reason}")
     if (document.get("iptables") or {}).get("localhostNodePorts"):
         notes.append("iptables.localhostNodePorts changes nothing: node ports are not served on loopback")
+    if LOCALHOST in (document.get("nodePortAddresses") or ()):
+        notes.append("nodePortAddresses: localhost adds nothing: node ports are not served on loopback")
     return tuple(notes)
+
+
+def mode_warnings(config: Config) -> dict[str, str]:
+    """Warnings about changes that Kubernetes has announced for this mode, by the reason of their event."""
+    if config.mode == "ipvs":
+        text = "Kubernetes disables the mode ipvs by default in 1.40, and removes it in 1.43. Use nftables."
+        return {"IPVSDeprecation": text}
+    if config.mode == DEFAULT_MODE and config.mode_is_default:
+        text = "No mode is set, so it is iptables. From Kubernetes 1.40 on, the default is nftables."
+        return {"KubeProxyDefaultMode": f"{text} To keep iptables, set `mode` or --proxy-mode."}
+    return {}
 
 
 def _conntrack(document: Mapping[str, Any]) -> ConntrackOptions:
@@ -291,11 +308,17 @@ def _backend(document: Mapping[str, Any], mode: str) -> tuple[str, Mapping[str, 
 
 
 def _node_port_addresses(texts: list[str]) -> tuple[str, ...]:
-    if PRIMARY not in texts:
-        return _networks(texts, "nodePortAddresses")
-    if len(texts) > 1:
-        raise ConfigError(f"nodePortAddresses: {PRIMARY} cannot be combined with ranges")
-    return (PRIMARY,)
+    """The ranges, and PRIMARY if it is given. Without any, node ports are served on all addresses."""
+    keywords = [text for text in texts if text in (PRIMARY, LOCALHOST, ALL)]
+    if repeated := [word for word in keywords if keywords.count(word) > 1]:
+        raise ConfigError(f"nodePortAddresses: {repeated[0]} is given twice")
+    ranges = [text for text in texts if text not in keywords]
+    if LOCALHOST in keywords:
+        ranges += [family.loopback for family in FAMILIES]
+    networks = _networks(ranges, "nodePortAddresses")
+    if ALL in keywords:
+        return ()
+    return (PRIMARY, *networks) if PRIMARY in keywords else networks
 
 
 def _networks(texts: list[str], field: str) -> tuple[str, ...]:

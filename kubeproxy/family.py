@@ -5,7 +5,7 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Iterable
 from functools import lru_cache
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 
 class IPFamily(NamedTuple):
@@ -32,6 +32,11 @@ class IPFamily(NamedTuple):
         """CIDRs in canonical form. Those of the other family never match and are left out."""
         networks = (ipaddress.ip_network(text.strip(), strict=False) for text in texts)
         return tuple(sorted({str(network) for network in networks if network.version == self.version}))
+
+    def merged_ranges(self, texts: Iterable[str]) -> tuple[str, ...]:
+        """The `ranges` without overlaps."""
+        networks: list[Any] = [ipaddress.ip_network(text) for text in self.ranges(texts)]
+        return self.ranges(map(str, ipaddress.collapse_addresses(networks)))
 
 
 IPV4 = IPFamily("IPv4", 4, "ip", "iptables", "127.0.0.0/8")

@@ -107,6 +107,21 @@ def test_shared_flags(check: Callable[[Daemon], None], daemon: Daemon) -> None:
     check(daemon)
 
 
+@pytest.mark.parametrize(
+    ("mode", "reasons"), [("", ["KubeProxyDefaultMode"]), ("iptables", []), ("ipvs", ["IPVSDeprecation"])]
+)
+def test_a_mode_that_kubernetes_will_change_gets_a_warning(
+    daemon: Daemon, mode: str, reasons: list[str]
+) -> None:
+    daemon.run_for(3, f"--proxy-mode={mode}")
+    assert [event["reason"] for event in daemon.api.bodies("POST", "events")] == reasons
+
+
+def test_the_mode_ipvs_needs_its_gate(daemon: Daemon) -> None:
+    assert daemon.exit_status("--proxy-mode=ipvs", "--feature-gates=KubeProxyIPVS=false") == 1
+    assert "ipvs needs the feature gate KubeProxyIPVS" in daemon.log
+
+
 def test_the_rate_of_requests(daemon: Daemon) -> None:
     daemon.run_for(9, "--kube-api-qps=0.5", "--kube-api-burst=3")
     assert gaps(each.at for each in daemon.api.sent)[:4] == [0, 0, 2, 2]

@@ -13,7 +13,7 @@ from apimachinery import errors
 from componentbase import virtualtime
 from kubeclient import reload
 from kubeproxy import app, nodeip, options
-from kubeproxy.config import PRIMARY, ConfigError
+from kubeproxy.config import PRIMARY, Config, ConfigError
 from tests.support.fakeapi.api import running
 
 
@@ -32,21 +32,36 @@ def test_the_proxy_waits_for_the_first_internal_address() -> None:
     virtualtime.run(scenario())
 
 
-def test_primary_stands_alone() -> None:
-    parse = options.declare_flags().parse
-    assert options.configuration(parse(["--nodeport-addresses=primary"])).node_port_addresses == (PRIMARY,)
-    with pytest.raises(ConfigError, match="primary cannot be combined"):
-        options.configuration(parse(["--nodeport-addresses=primary,10.0.0.0/8"]))
+def configured(addresses: str) -> Config:
+    return options.configuration(options.declare_flags().parse([f"--nodeport-addresses={addresses}"]))
+
+
+@pytest.mark.parametrize(
+    ("addresses", "expanded"),
+    [
+        ("primary", (PRIMARY,)),
+        ("10.0.0.0/8,primary", (PRIMARY, "10.0.0.0/8")),
+        ("localhost", ("127.0.0.0/8", "::1/128")),
+        ("primary,all,10.0.0.0/8", ()),
+    ],
+)
+def test_keywords_and_ranges_can_be_combined(addresses: str, expanded: tuple[str, ...]) -> None:
+    assert configured(addresses).node_port_addresses == expanded
+
+
+def test_a_keyword_cannot_be_repeated() -> None:
+    with pytest.raises(ConfigError, match="primary is given twice"):
+        configured("primary,primary")
 
 
 @pytest.mark.parametrize("kubeconfig", ["", "kubeconfig"])
 def test_node_ports_follow_the_primary_address(monkeypatch: pytest.MonkeyPatch, kubeconfig: str) -> None:
-    config = options.configuration(options.declare_flags().parse(["--nodeport-addresses=primary"]))
-    served: list[str] = []
+    config = configured("primary,10.0.0.3/32,192.0.2.0/24")
+    served: list[tuple[str, ...]] = []
 
     async def serve(_: Any, modes: Any, *__: Any) -> None:
         (settings,) = modes
-        served.extend(settings.node_port_networks)
+        served.append(settings.node_port_networks)
         await asyncio.Event().wait()
 
     monkeypatch.setattr(reload, "replaced", lambda *_: asyncio.Event().wait())
@@ -66,4 +81,5 @@ def test_node_ports_follow_the_primary_address(monkeypatch: pytest.MonkeyPatch, 
             proxy.cancel()
 
     virtualtime.run(scenario())
-    assert served == ["10.0.0.1/32", "10.0.0.2/32", "10.0.0.3/32"]
+    assert [ranges[0] for ranges in served] == ["10.0.0.1/32", "10.0.0.2/31", "10.0.0.3/32"]
+    assert {ranges[-1] for ranges in served} == {"192.0.2.0/24"}
