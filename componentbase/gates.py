@@ -132,7 +132,7 @@ HPAConfigurableTolerance switch since=35
 HPAGeneration switch since=37
 HPAOptimizedSelectorStore inner since=37
 HPAScaleToZero switch since=37
-HugepageAwareEviction switch since=37
+HugepageAwareEviction on since=37
 ImageMaximumGCAge on
 ImageVolume switch since=35
 ImageVolumeWithDigest optional: the kubelet reports no digests of volumes
@@ -157,7 +157,7 @@ KubeletCgroupDriverFromCRI on
 KubeletCrashLoopBackOffMax on since=35
 KubeletEnsureSecretPulledImages switch since=35
 KubeletFineGrainedAuthz on
-KubeletInUserNamespace inner since=37
+KubeletInUserNamespace switch since=37
 KubeletPodResourcesDynamicResources on
 KubeletPodResourcesGet on
 KubeletPodResourcesListUseActivePods on
@@ -166,7 +166,7 @@ KubeletRegistrationGetOnExistsOnly off
 KubeletSeparateDiskGC on
 KubeletServiceAccountTokenForCredentialProviders absent: the flags for credential providers are refused
 KubeletTracing on
-KubeProxyIPVS inner
+KubeProxyIPVS switch
 KubeProxyNFTablesLocalhostNodePorts off
 ListFromCacheSnapshot inner
 LocalStorageCapacityIsolationFSQuotaMonitoring off

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 import os
 import socket
@@ -24,7 +25,7 @@ from kubeclient.transport import Target, from_kubeconfig
 from kubelet.agent import Kubelet
 from kubelet.base import defaults
 from kubelet.base.supervisor import supervise
-from kubelet.config import flags
+from kubelet.config import configz, flags
 from kubelet.config.certificates import CertificateStore
 from kubelet.config.credentials import Credentials
 from kubelet.config.file import ConfigurationError, KubeletConfig
@@ -38,6 +39,7 @@ from kubelet.node import firewall, preflight, reserved, watchdog
 from kubelet.node.address import choose_node_ips
 from kubelet.server import cri, podresources
 from kubelet.server.podresources import PodResources
+from kubelet.server.podsapi import PodsApi
 from kubelet.simulated.hollow import HollowNodes, run_hollow_nodes
 from kubelet.standalone import StandaloneKubelet, client_without_server
 from kubelet.sync import nodelogin
@@ -284,6 +286,8 @@ async def _run_with_servers(kubelet: Kubelet) -> None:
         group.create_task(kubelet.run(), name="kubelet")
         group.create_task(run_servers(kubelet), name="servers")
         group.create_task(serve_pod_resources(kubelet), name="pod-resources")
+        if features.enabled("PodsAPI"):
+            group.create_task(supervise("Pods API", PodsApi(kubelet).serve, kubelet.clock), name="pods-api")
         group.create_task(kubelet.serve_device_plugins(), name="device-plugins")
         if isinstance(kubelet.runtime, EmbeddedRuntime):
             serving = supervise(
@@ -324,6 +328,8 @@ def main(argv: Sequence[str]) -> int:
     log_format = logconfig.chosen_format(values, settings.config.log_format)
     logs.setup("kubelet", max(values.v, settings.config.verbosity), format=log_format)
     log.info("Starting", extra={"version": GIT_VERSION})
+    in_effect = configz.document(settings.config, "")  # the runtime has not named its cgroup driver yet
+    log.info("Effective KubeletConfiguration", extra={"config": json.dumps(in_effect, sort_keys=True)})
     for note in (*settings.config.notes, *flags.safer_defaults(values)):
         log.info("configuration: %s", note)
     _set_up_tracing(settings.config, settings.node_name)

@@ -557,14 +557,18 @@ class Parts(ABC):
         """Create or update the cgroups of all pods, of the QoS classes and of this pod. Raises OSError."""
         if not self.settings.config.cgroups_per_qos:
             return
-        root = self.node_facts.cgroup_root
+        root, rules = self.node_facts.cgroup_root, self.node_facts.rules
+
+        def limits_of(sized: Pod) -> cgroups.Limits:
+            return cgroups.with_memory_qos(cgroups.of_pod(sized["spec"], rules), sized, rules)
+
         # A class's share of the CPU is the sum over its pods, so each pod changes it.
-        tiers = cgroups.of_tiers(self.workers.active_pods(), self._share_of_pods)
+        tiers = cgroups.of_tiers(self.workers.active_pods(), self._share_of_pods, rules)
         groups = {cgroup_of_pods(root, tier): limits for tier, limits in tiers.items()}
-        limits = cgroups.of_pod(pod["spec"], self.node_facts.rules)
+        limits = limits_of(pod)
         if before_resize is not None:
             # Some containers still have the old size, and others get the new one. Both must fit.
-            limits = cgroups.widest(limits, cgroups.of_pod(before_resize["spec"], self.node_facts.rules))
+            limits = cgroups.widest(limits, limits_of(before_resize))
         groups[cgroup_parent(root, o.uid(pod), qos_class(pod))] = limits
         with metrics.CGROUP_SECONDS.labels("create" if before_resize is None else "update").time():
             await self.cgroup_driver.apply(groups)

@@ -59,6 +59,7 @@ _IN_WORKLOAD = _below("spec.template.spec", _IN_POD_SPEC)
 _IN_JOB = {**_IN_WORKLOAD, "WorkloadWithJob": "spec.scheduling"}
 _IN_NODE = {
     "InPlacePodVerticalScalingSchedulerPreemption": "spec.podPreemptionPolicy",
+    "KubeletInUserNamespace": "status.nodeInfo.runningInUserNamespace",
     "NodeDeclaredFeatures": "status.declaredFeatures",
 }
 _IN_CLAIM = {

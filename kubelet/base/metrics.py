@@ -46,6 +46,11 @@ EXITS = metrics.counter(
     "Containers that have exited.",
     ("container_type", "exit_code", "reason"),
 )
+ADMISSIONS = metrics.counter(
+    "kubelet_pod_level_resources_admission_total",
+    "Pods that were admitted, by where they state their resources.",
+    ("config_mode", "qos_class"),
+)
 REJECTIONS = metrics.counter("kubelet_admission_rejections_total", "Pods that were rejected.", ("reason",))
 PLUGIN_REGISTRATIONS = metrics.counter(
     "kubelet_device_plugin_registration_total", "Registrations of device plugins.", ("resource_name",)

@@ -16,6 +16,8 @@ def document(config: KubeletConfig, cgroup_driver: str) -> dict[str, Any]:
     simple = {name: value for name, value in (fixed | used).items() if value not in (None, "", [], {})}
     if config.static_pod_headers:  # they usually hold a token
         simple["staticPodURLHeader"] = {name: ["<masked>"] for name in config.static_pod_headers}
+    if config.memory_throttling:
+        simple["memoryThrottlingFactor"] = config.memory_throttling
     if tracing := config.tracing_config:
         simple["tracing"] = {
             "endpoint": tracing.endpoint,
@@ -42,7 +44,7 @@ def document(config: KubeletConfig, cgroup_driver: str) -> dict[str, Any]:
 
 
 def _plain(value: object) -> object:
-    """A setting as JSON. The only floats are durations."""
+    """A setting as JSON. A float counts as a duration."""
     if isinstance(value, float):
         return format_duration(value)
     return list(value) if isinstance(value, tuple) else value

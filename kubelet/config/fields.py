@@ -61,6 +61,14 @@ def seconds(low: float = 0.0, high: float = float("inf")) -> Reader:
     return read
 
 
+def fraction(value: Any) -> float:
+    if not isinstance(value, int | float) or isinstance(value, bool):
+        raise TypeError(f"expected a number, got {value!r}")
+    if not 0 < value <= 1:
+        raise ValueError(f"{value} must be greater than 0 and at most 1")
+    return float(value)
+
+
 def words(value: Any) -> tuple[str, ...]:
     if not isinstance(value, list):
         raise TypeError(f"expected list, got {value!r}")
@@ -225,6 +233,8 @@ USED: Mapping[str, Field] = {
     "enableSystemLogHandler": Field("system_log_handler", flag, True),
     "enableSystemLogQuery": Field("system_log_query", flag, True),
     "enableDebugFlagsHandler": Field("debug_flags_handler", flag, True),
+    "memoryThrottlingFactor": Field("memory_throttling", fraction),
+    "memoryReservationPolicy": Field("memory_reservation", one_of("", "None", "TieredReservation")),
     "seccompDefault": Field("seccomp_default", flag, True),
     "registerWithTaints": Field("taints", objects),
     "registerNode": Field("register_node", flag, True),
@@ -261,7 +271,7 @@ FIXED: Mapping[str, Only] = {
     "showHiddenMetricsForVersion": NONE,
     "kernelMemcgNotification": Only((False,)),
     "reservedMemory": EMPTY,
-    "memoryReservationPolicy": Only(("", "None")),
+    "defaultPodSysctls": EMPTY,
     "localStorageCapacityIsolation": Only((True,)),
 }
 """Fields of which only these values are supported."""
@@ -282,7 +292,6 @@ MOOT: Mapping[str, str] = {
     "cpuManagerReconcilePeriod": "cpuManagerPolicy is none",
     "draManagerReconcilePeriod": "devices are not supported",
     "topologyManagerScope": "topologyManagerPolicy is none",
-    "memoryThrottlingFactor": "the feature MemoryQoS is off",
     "contentType": commonflags.SENDS_JSON,
 }
 """Fields that have no effect here, with the reason. The log repeats it."""

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from apimachinery.userfiles import configfile
-from componentbase import gates, logconfig, tracing, tracingflags, wellknown
+from componentbase import features, gates, logconfig, tracing, tracingflags, wellknown
 from kubelet.base import defaults
 from kubelet.config.fields import FIXED, MOOT, MOOT_VALUES, USED, flag, number, seconds, text, words
 from kubelet.config.graceperiods import GracePeriod, grace_periods
@@ -100,6 +100,8 @@ class KubeletConfig:
     kube_reserved_cgroup: str = ""
     enforced: tuple[str, ...] = ("pods",)  # enforceNodeAllocatable
     limited_swap: bool = False
+    memory_throttling: float | None = None
+    memory_reservation: str = "None"
     pod_cidr: str = ""
     volume_plugin_dir: str = wellknown.FLEX_VOLUME_PLUGINS
     static_pod_url: str = ""
@@ -212,6 +214,7 @@ def parse(document: Mapping[str, Any]) -> KubeletConfig:
         except (TypeError, ValueError) as error:
             raise ConfigurationError(f"{name}: {error}") from error
     _depend(document, values)
+    notes += _check_memory_qos(values)
     notes += logconfig.notes(document.get("logging") or {})
     notes += gates.notes(document.get("featureGates") or {})
     for name in ("systemReserved", "kubeReserved"):
@@ -257,6 +260,17 @@ def _depend(document: Mapping[str, Any], values: dict[str, Any]) -> None:
         if signal not in values.get("eviction_soft_grace", {}):
             raise ConfigurationError(f"evictionSoftGracePeriod: the soft threshold {signal} needs one")
     values["shutdown_periods"] = _shutdown(document)
+
+
+def _check_memory_qos(values: Mapping[str, Any]) -> list[str]:
+    """Lines for the log about the fields that need the gate MemoryQoS. Raises `ConfigurationError`."""
+    with features.configured(values.get("feature_gates", ())):
+        if features.enabled("MemoryQoS"):
+            return []
+    if values.get("memory_reservation", "None") != "None":
+        raise ConfigurationError("memoryReservationPolicy: needs the feature gate MemoryQoS")
+    note = "memoryThrottlingFactor changes nothing: the feature gate MemoryQoS is off"
+    return [note] if "memory_throttling" in values else []
 
 
 def _enforced(given: object, values: Mapping[str, Any]) -> tuple[str, ...]:
@@ -406,8 +420,6 @@ def _user_namespaces(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
 
 def _feature_gates(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
     for name, value in tree.items():
-        if name == "KubeletInUserNamespace":
-            continue  # it makes the real kubelet ignore errors that this one does not have
         if not gates.is_known(name):
             raise ConfigurationError(f"featureGates: {gates.refusal(name, value)}")
         if not gates.accepts(name, value):

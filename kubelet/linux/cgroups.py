@@ -12,12 +12,12 @@ from __future__ import annotations
 
 import contextlib
 import functools
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Collection, Container, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from apimachinery.qos import BURSTABLE, qos_class
+from apimachinery.qos import BURSTABLE, GUARANTEED, qos_class
 from componentbase import cgroupversion
 from kubelet.pods import resources
 
@@ -30,7 +30,8 @@ UNLIMITED = -1
 class Limits:
     """The limits of one cgroup: CPU shares, CPU microseconds in each period, bytes of memory, processes.
 
-    -1 means no limit.
+    -1 means no limit. Only version 2 has the last three: the kernel never reclaims memory below `memory_min`,
+    avoids that below `memory_low`, and throttles above `memory_high`.
     """
 
     shares: int = 2
@@ -38,6 +39,9 @@ class Limits:
     memory: int = UNLIMITED
     pids: int = UNLIMITED
     period: int = resources.CPU_PERIOD
+    memory_min: int = 0
+    memory_low: int = 0
+    memory_high: int = UNLIMITED
 
 
 def of_pod(spec: Mapping[str, Any], rules: resources.Rules = resources.USUAL) -> Limits:
@@ -53,6 +57,24 @@ def of_pod(spec: Mapping[str, Any], rules: resources.Rules = resources.USUAL) ->
     )
 
 
+def with_memory_qos(limits: Limits, pod: Mapping[str, Any], rules: resources.Rules) -> Limits:
+    """Add the protection of the pod's requested memory. Only with pod-level resources is it throttled."""
+    spec, request = pod["spec"], _memory_request(pod)
+    if rules.protects_memory and qos_class(pod) == GUARANTEED:
+        limits = replace(limits, memory_min=request)
+    elif rules.protects_memory:
+        limits = replace(limits, memory_low=request)
+    if resources.of_pod(spec, "requests") or resources.of_pod(spec, "limits"):
+        limits = replace(
+            limits, memory_high=resources.memory_high(request, limits.memory, rules) or UNLIMITED
+        )
+    return limits
+
+
+def _memory_request(pod: Mapping[str, Any]) -> int:
+    return resources.pod_request(pod["spec"], "memory") // 1000
+
+
 def widest(one: Limits, other: Limits) -> Limits:
     """The smallest limits that satisfy both arguments."""
 
@@ -64,18 +86,31 @@ def widest(one: Limits, other: Limits) -> Limits:
         shares=max(one.shares, other.shares),
         quota=larger(one.quota, other.quota),
         memory=larger(one.memory, other.memory),
+        memory_high=larger(one.memory_high, other.memory_high),
     )
 
 
-def of_tiers(pods: Iterable[Mapping[str, Any]], allocatable: Mapping[str, str]) -> dict[str, Limits]:
-    """The limits of the QoS classes. Burstable gets the sum of its CPU requests, besteffort the minimum."""
-    burstable = sum(resources.pod_request(pod["spec"], "cpu") for pod in pods if qos_class(pod) == BURSTABLE)
+def of_tiers(
+    pods: Collection[Mapping[str, Any]],
+    allocatable: Mapping[str, str],
+    rules: resources.Rules = resources.USUAL,
+) -> dict[str, Limits]:
+    """The limits of the QoS classes. Burstable gets the sum of its CPU requests, besteffort the minimum.
+
+    A pod's memory is protected only as far as that of the cgroups above it is.
+    """
+    cpu = sum(resources.pod_request(pod["spec"], "cpu") for pod in pods if qos_class(pod) == BURSTABLE)
+    protected = pods if rules.protects_memory else ()
+    low = sum(_memory_request(pod) for pod in protected if qos_class(pod) == BURSTABLE)
     everything = Limits(
         shares=resources.cpu_shares(resources.milli(allocatable["cpu"])),
         memory=resources.whole(allocatable["memory"]),
         pids=int(allocatable.get("pid", UNLIMITED)),
+        memory_min=sum(map(_memory_request, protected)),
+        memory_low=low,
     )
-    return {"": everything, "burstable": Limits(resources.cpu_shares(burstable)), "besteffort": Limits()}
+    burstable = Limits(resources.cpu_shares(cpu), memory_low=low)
+    return {"": everything, "burstable": burstable, "besteffort": Limits()}
 
 
 def files(limits: Limits, version: int) -> dict[str, str]:
@@ -92,6 +127,9 @@ def files(limits: Limits, version: int) -> dict[str, str]:
         "cpu.weight": str(1 + (limits.shares - 2) * 9999 // 262_142),
         "cpu.max": f"{_or_max(limits.quota)} {limits.period}",
         "memory.max": _or_max(limits.memory),
+        "memory.min": str(limits.memory_min),
+        "memory.low": str(limits.memory_low),
+        "memory.high": _or_max(limits.memory_high),
         "pids.max": _or_max(limits.pids),
     }
 

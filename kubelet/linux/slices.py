@@ -40,6 +40,8 @@ def properties(limits: Limits, version: int) -> dict[str, int]:
         found |= {"CPUShares": limits.shares, "MemoryLimit": limits.memory}
     else:
         found |= {"CPUWeight": int(cgroups.files(limits, 2)["cpu.weight"]), "MemoryMax": limits.memory}
+        found |= {"MemoryMin": limits.memory_min, "MemoryLow": limits.memory_low}
+        found["MemoryHigh"] = limits.memory_high
     return {name: INFINITY if value == UNLIMITED else value for name, value in found.items()}
 
 

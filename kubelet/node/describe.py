@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import mmap
+
 from apimachinery import nodefeatures
 from componentbase import features, version
 from kubelet.config.settings import Settings
 from kubelet.linux import cgroups
 from kubelet.node.machine import Machine, resolver
-from kubelet.node.status import NodeSpec
+from kubelet.node.status import NodeSpec, allocatable
 from kubelet.pods.config import NodeFacts
-from kubelet.pods.resources import Rules
+from kubelet.pods.resources import Rules, whole
 
 
 def describe_for_api(settings: Settings, machine: Machine) -> NodeSpec:
@@ -34,6 +36,7 @@ def describe_for_api(settings: Settings, machine: Machine) -> NodeSpec:
         config.eviction_hard,
         settings.labels,
         _declared_features(),
+        machine.in_user_namespace if features.enabled("KubeletInUserNamespace") else None,
     )
 
 
@@ -49,6 +52,7 @@ def _declared_features() -> list[str]:
 def describe_for_pods(settings: Settings, machine: Machine) -> NodeFacts:
     """What goes into the configuration of every sandbox and container on this node."""
     config = settings.config
+    has_memory_qos = features.enabled("MemoryQoS") and cgroups.version() == 2
     rules = Rules(
         memory_capacity=machine.memory,
         cpu_quota=config.cpu_quota,
@@ -57,6 +61,10 @@ def describe_for_pods(settings: Settings, machine: Machine) -> NodeFacts:
         swap=cgroups.swap_version(),
         swap_capacity=machine.swap if config.limited_swap else 0,
         pids=config.pod_pids if config.pod_pids > 0 else cgroups.UNLIMITED,
+        memory_throttling=(config.memory_throttling or 0.0) if has_memory_qos else 0.0,
+        protects_memory=has_memory_qos and config.memory_reservation == "TieredReservation",
+        allocatable_memory=whole(allocatable(describe_for_api(settings, machine), machine)["memory"]),
+        page_size=mmap.PAGESIZE,
     )
     try:
         host_dns, host_dns_error = resolver(config.resolv_conf), ""

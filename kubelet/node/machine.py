@@ -17,6 +17,7 @@ from kubelet.pods.isolation import SecurityModules
 from ociimage import platforms
 
 MEMINFO = Path("/proc/meminfo")
+INITIAL_UID_MAP = ["0", "0", "4294967295"]  # outside any user namespace
 PID_LIMITS = ("pid_max", "threads-max")
 
 
@@ -36,6 +37,7 @@ class Machine:
     swap: int = 0
     physical_cores: int = 0
     sockets: int = 0
+    in_user_namespace: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,6 +113,7 @@ def inspect(root: Path) -> Machine:
         swap=kibibytes(MEMINFO).get("SwapTotal", 0),
         physical_cores=_cpu_groups("thread_siblings"),
         sockets=_cpu_groups("core_siblings"),
+        in_user_namespace=read_text("/proc/self/uid_map").split() not in ([], INITIAL_UID_MAP),
     )
 
 

@@ -53,6 +53,8 @@ def settle(config: KubeletConfig) -> None:
         "oomScoreAdj": lambda: _oom_score(config.oom_score_adj),
         "kubeletCgroups": lambda: _join(config.kubelet_cgroup),
     }
+    if (config.memory_throttling or config.memory_reservation != "None") and cgroups.version() == 1:
+        log.warning("memoryThrottlingFactor and memoryReservationPolicy have no effect with cgroup version 1")
     for name, step in steps.items():
         try:
             step()

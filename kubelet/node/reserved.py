@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import Mapping
 from pathlib import Path
 
+from componentbase import features
 from kubelet.config.file import KubeletConfig
 from kubelet.linux import cgroups, slices
 from kubelet.node.machine import Machine, max_pids
@@ -62,6 +63,7 @@ async def limit_daemons(config: KubeletConfig, mount: Path = cgroups.MOUNT) -> N
             shares=cpu_shares(milli(share.get("cpu", 0))),
             memory=whole(share.get("memory", 0)),
             pids=whole(share.get("pid", 0)),
+            memory_min=whole(share.get("memory", 0)),
         )
         settings = await asyncio.to_thread(_find_settings, path, list(share), mount)
         values = cgroups.files(limits, cgroups.version(mount))
@@ -87,4 +89,6 @@ def _find_settings(path: str, resources: list[str], mount: Path) -> dict[Path, s
         if not directory.is_dir():
             raise OSError(f"Failed to enforce reserved resources: the cgroup {directory} does not exist")
         found[directory / name] = unit_property
+        if resource == "memory" and version == 2 and features.enabled("MemoryQoS"):
+            found[directory / "memory.min"] = "MemoryMin"
     return found

@@ -49,6 +49,7 @@ class NodeSpec:
     thresholds: Mapping[str, str] = field(default_factory=lambda: DEFAULT_HARD)  # evictionHard
     labels: Mapping[str, str] = field(default_factory=dict)
     declared_features: Sequence[str] = nodefeatures.DECLARED
+    in_user_namespace: bool | None = None  # None is not reported
 
 
 def node_object(spec: NodeSpec, machine: Machine) -> Object:
@@ -272,6 +273,7 @@ def node_status(
             "kubeProxyVersion": "",
             "operatingSystem": "linux",
             "architecture": machine.architecture,
+            **({} if spec.in_user_namespace is None else {"runningInUserNamespace": spec.in_user_namespace}),
         },
         "images": image_list(images, spec.max_images),
         "runtimeHandlers": handler_list(able),

@@ -16,6 +16,7 @@ from apimachinery import quantity
 from apimachinery.podresources import (
     HUGE_PAGES,
     Amounts,
+    Part,
     add_to,
     is_sidecar,
     pod_limits,
@@ -57,6 +58,17 @@ def of_pod(spec: Mapping[str, Any], kind: str) -> dict[str, Any]:
     """The pod-level requests or limits (KEP-2837) for CPU, memory and huge pages."""
     held = (spec.get("resources") or {}).get(kind) or {}
     return {name: value for name, value in held.items() if supported_for_pods(name)}
+
+
+def configuration_mode(spec: Mapping[str, Any]) -> str:
+    """Where a pod states its resources, as a label of a metric; "" if it has none."""
+    parts: tuple[Part, ...] = ("requests", "limits")
+    levels = {
+        "pod": any(of_pod(spec, part) for part in parts),
+        "container": any(stated_by(each, part) for each in every_container(spec) for part in parts),
+    }
+    used = "_and_".join(level for level, is_used in levels.items() if is_used)
+    return used and f"{used}_level"
 
 
 def critical(pod: Mapping[str, Any]) -> bool:
@@ -117,6 +129,12 @@ class Rules:
     """The bytes of swap that containers share (LimitedSwap)."""
     pids: int = -1
     """The maximum number of processes in a pod (podPidsLimit); -1 means no limit."""
+    memory_throttling: float = 0.0
+    """How far `memory.high` is from the request towards the limit (memoryThrottlingFactor); 0 for none."""
+    protects_memory: bool = False
+    """True if requested memory is protected from reclaim (memoryReservationPolicy: TieredReservation)."""
+    allocatable_memory: int = 0
+    page_size: int = 4096
 
 
 USUAL = Rules()
@@ -146,7 +164,31 @@ def linux_resources(
         out.unified["memory.swap.max"] = str(_swap_limit(pod, container, rules))
     if rules.oom_group:
         out.unified["memory.oom.group"] = "1"
+    out.unified.update(_memory_qos(pod, container, rules))
     return out
+
+
+def _memory_qos(pod: Mapping[str, Any], container: Mapping[str, Any], rules: Rules) -> dict[str, str]:
+    """The control files that protect a container's requested memory, and throttle it (KEP-2570).
+
+    A file that the rules use is named also with its default, so that a resize can reset it.
+    """
+    files, request = {}, _request(container, "memory") // 1000
+    if rules.protects_memory:
+        files["memory.min" if qos_class(pod) == GUARANTEED else "memory.low"] = str(request)
+    if rules.memory_throttling:
+        limit = stated_by(container, "limits").get("memory", quantity.ZERO).value()
+        # Under a pod-level limit, the pod's cgroup throttles the containers without their own.
+        if not limit and not whole(of_pod(pod["spec"], "limits").get("memory", 0)):
+            limit = rules.allocatable_memory
+        files["memory.high"] = str(memory_high(request, limit, rules) or "max")
+    return files
+
+
+def memory_high(request: int, limit: int, rules: Rules) -> int | None:
+    """The bytes from which a cgroup is throttled, in whole pages; None unless that is above the request."""
+    high = int(request + (limit - request) * rules.memory_throttling) // rules.page_size * rules.page_size
+    return high if high > request else None
 
 
 def _swap_limit(pod: Mapping[str, Any], container: Mapping[str, Any], rules: Rules) -> int:

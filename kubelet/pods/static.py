@@ -44,6 +44,7 @@ REFERRED_OBJECTS = {
     "ephemeral": "a persistentVolumeClaim",
     "glusterfs": "Endpoints",
 }
+NODE_CRITICAL = (2_000_001_000, "system-node-critical")
 (POD,) = KINDS
 
 
@@ -76,7 +77,19 @@ def static_pod(content: bytes, path: str, node: str, source: str = "file") -> tu
     # With the default gates.
     if causes := [cause for cause in found if gates.VALUES.get(cause.gate) != cause.allowed_when]:
         raise ManifestError(str(errors.invalid("", "Pod", metadata["name"], causes)))
-    return cast(Pod, {**pod, "status": {}}), warnings
+    return cast(Pod, {**pod, "status": {}}), [*warnings, *_priority_warnings(spec)]
+
+
+def _priority_warnings(spec: Mapping[str, Any]) -> list[str]:
+    """No admission plugin fills in a static pod's priority. Its mirror pod passes them, and may differ."""
+    priority, name = spec.get("priority"), spec.get("priorityClassName") or ""
+    if (priority, name) in ((None, ""), NODE_CRITICAL):
+        return []
+    if priority is None:
+        return ["priorityClassName sets no priority in a static pod: set spec.priority too"]
+    if not name:
+        return ["with priority but no priorityClassName, the mirror pod may be refused"]
+    return [f"unless it is {NODE_CRITICAL[1]}, the mirror pod can be preempted, which does not stop the pod"]
 
 
 def split_list(content: bytes) -> list[bytes]:

@@ -20,7 +20,9 @@ SAFE = frozenset(
         "net.ipv4.tcp_keepalive_intvl",
         "net.ipv4.tcp_keepalive_probes",
         "net.ipv4.tcp_keepalive_time",
+        "net.ipv4.tcp_notsent_lowat",
         "net.ipv4.tcp_rmem",
+        "net.ipv4.tcp_slow_start_after_idle",
         "net.ipv4.tcp_syncookies",
         "net.ipv4.tcp_wmem",
     }
@@ -28,11 +30,13 @@ SAFE = frozenset(
 
 
 def forbidden_sysctl(spec: Mapping[str, Any], allowed: Iterable[str]) -> str:
-    """The first sysctl that this pod may not set; "" if there is none. `net.core.*` allows a prefix."""
+    """Why the pod may not set one of its sysctls; "" if it may set all. `net.core.*` allows a prefix."""
+    rules = (*SAFE, *allowed)
+    from_host = {"net": spec.get("hostNetwork"), "user": spec.get("hostUsers") is not False}
     for sysctl in (spec.get("securityContext") or {}).get("sysctls") or []:
         name = str(sysctl["name"]).replace("/", ".")
-        if name in SAFE and not (name.startswith("net.") and spec.get("hostNetwork")):
-            continue
-        if not any(name == rule or (rule.endswith("*") and name.startswith(rule[:-1])) for rule in allowed):
-            return name
+        if not any(name == rule or (rule.endswith("*") and name.startswith(rule[:-1])) for rule in rules):
+            return f'"{name}" not allowlisted'
+        if from_host.get(namespace := name.partition(".")[0]):
+            return f'"{name}" not allowed with host {namespace.title()} enabled'
     return ""

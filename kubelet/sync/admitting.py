@@ -17,6 +17,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from apimachinery.api import Pod
+from apimachinery.qos import qos_class
 from componentbase.clock import Clock
 from kubelet.base import metrics
 from kubelet.cri.interface import Features
@@ -26,7 +27,7 @@ from kubelet.node import admission, eviction, shutdown
 from kubelet.node.agent import NodeAgent
 from kubelet.pods import isolation
 from kubelet.pods.lifecycle import EVICTED, PREEMPTING, Failure, Refusal
-from kubelet.pods.resources import insufficient
+from kubelet.pods.resources import configuration_mode, insufficient
 from kubelet.pods.sysctls import forbidden_sysctl
 from kubelet.sync.work import Recorder, Work, log_fields
 
@@ -78,6 +79,7 @@ class Admitter:
         for victim in victims:
             self.evict_pod(victim, "Preempted in order to admit critical pod", math.inf, PREEMPTING)
         work.become_admitted()
+        metrics.ADMISSIONS.labels(configuration_mode(work.pod["spec"]), qos_class(work.pod).lower()).inc()
         work.starting_since = self.clock.monotonic()
 
     def _check_node(self, pod: Pod) -> Refusal | None:
@@ -89,8 +91,8 @@ class Admitter:
             return Refusal(EVICTED, f"The node had condition: [{', '.join(sorted(pressures))}]. ")
         if lacking := isolation.refusal(pod["spec"], self.node.features or Features(), self.security_modules):
             return Refusal(*lacking)
-        if sysctl := forbidden_sysctl(pod["spec"], self.allowed_sysctls):
-            return Refusal("SysctlForbidden", f'forbidden sysctl: "{sysctl}" not allowlisted')
+        if cause := forbidden_sysctl(pod["spec"], self.allowed_sysctls):
+            return Refusal("SysctlForbidden", f"forbidden sysctl: {cause}")
         return None
 
     def _reject_pod(self, work: Work, refusal: Refusal) -> None:

@@ -18,8 +18,9 @@ Upstream: status/status_manager.go.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from http import HTTPStatus
 from typing import NamedTuple, cast
 
@@ -91,11 +92,27 @@ class StatusManager:
         self._scheduled: set[str] = set()  # waiting for a writer, or with one
         self._all_written: dict[str, asyncio.Event] = {}
         self._recreated: set[str] = set()  # their mirror pod was replaced since their last request began
+        self._subscribers: set[asyncio.Event] = set()
+
+    @contextlib.contextmanager
+    def subscription(self) -> Iterator[asyncio.Event]:
+        """An event that is set whenever a pod or its status may have changed."""
+        changed = asyncio.Event()
+        self._subscribers.add(changed)
+        try:
+            yield changed
+        finally:
+            self._subscribers.remove(changed)
 
     # -- for the workers -------------------------------------------------------------------------------------
 
+    def notify_subscribers(self) -> None:
+        for changed in self._subscribers:
+            changed.set()
+
     def set_status(self, pod: Pod, status: PodStatus) -> None:
         """Queue `status` if it is news. It replaces a queued status that has not been sent yet."""
+        self.notify_subscribers()
         if not status_differs(self._newest_version(pod), status) and not self._was_undone(pod):
             return
         uid = pod["metadata"]["uid"]

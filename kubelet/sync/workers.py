@@ -72,6 +72,7 @@ class PodWorkers:
 
     def update_pod(self, pod: Pod) -> None:
         """Take a new pod, or a new version of a known one (upstream: `UpdatePod`)."""
+        self._statuses.notify_subscribers()
         work = self._work.get(pod["metadata"]["uid"])
         if work is None:
             _log_news("SyncLoop ADD", pod)
@@ -108,6 +109,7 @@ class PodWorkers:
     def remove_pod(self, pod: Pod) -> None:
         """Have everything removed that is left of a pod whose API object or file is gone."""
         _log_news("SyncLoop REMOVE", pod)
+        self._statuses.notify_subscribers()
         work = self._work.get(pod["metadata"]["uid"])
         if work is None:
             # An orphan: it was deleted while no kubelet ran, and housekeeping has found its containers.
@@ -189,6 +191,7 @@ class PodWorkers:
                 work.running_sync = sync
                 await asyncio.wait([sync])
                 work.running_sync = None
+                self._statuses.notify_subscribers()  # the sync has taken the pod's newest version
                 if sync.cancelled():
                     continue
                 delay = sync.result()

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from kubelet.linux import cgroups
 from kubelet.linux.cgroups import Limits
-from kubelet.pods.resources import Rules
+from kubelet.pods.resources import Rules, configuration_mode, linux_resources
 from tests.kubelet.builders import container, pod
 
 
@@ -42,6 +44,57 @@ def test_tiers_weigh_what_their_pods_request() -> None:
     assert tiers["besteffort"].shares == 2
 
 
+MI = 1 << 20
+MEMORY_QOS = Rules(memory_throttling=0.5, protects_memory=True, allocatable_memory=1000 * MI)
+GUARANTEED = {"requests": {"cpu": "1", "memory": "100Mi"}, "limits": {"cpu": "1", "memory": "100Mi"}}
+BURSTABLE = {"requests": {"memory": "100Mi"}, "limits": {"memory": "300Mi"}}
+
+
+@pytest.mark.parametrize(
+    ("own", "of_pod", "of_container_cgroup", "of_pod_cgroup", "mode"),
+    [
+        (GUARANTEED, {}, {"min": 100, "high": "max"}, {"min": 100}, "container_level"),
+        (BURSTABLE, {}, {"low": 100, "high": 200}, {"low": 100}, "container_level"),
+        ({}, {}, {"low": 0, "high": 500}, {}, ""),
+        ({}, BURSTABLE, {"low": 0, "high": "max"}, {"low": 100, "high": 200}, "pod_level"),
+        (
+            BURSTABLE,
+            BURSTABLE,
+            {"low": 100, "high": 200},
+            {"low": 100, "high": 200},
+            "pod_and_container_level",
+        ),
+    ],
+)
+def test_requested_memory_is_protected_and_the_rest_is_throttled(
+    own: dict[str, Any],
+    of_pod: dict[str, Any],
+    of_container_cgroup: dict[str, int | str],
+    of_pod_cgroup: dict[str, int],
+    mode: str,
+) -> None:
+    """The sizes of the table are in MiB."""
+    one = container("a", resources=own)
+    subject = pod(one, **({"resources": of_pod} if of_pod else {}))
+    assert dict(linux_resources(subject, one, MEMORY_QOS).unified) == {
+        f"memory.{name}": size if isinstance(size, str) else str(size * MI)
+        for name, size in of_container_cgroup.items()
+    }
+    plain = cgroups.of_pod(subject["spec"])
+    added = {f"memory_{name}": size * MI for name, size in of_pod_cgroup.items()}
+    assert cgroups.with_memory_qos(plain, subject, MEMORY_QOS) == replace(plain, **added)
+    assert cgroups.with_memory_qos(plain, subject, Rules()) == plain
+    assert not linux_resources(subject, one, Rules()).unified
+    assert configuration_mode(subject["spec"]) == mode
+
+
+def test_the_tiers_cover_the_protected_memory_of_their_pods() -> None:
+    pods = [pod(container("a", resources=each)) for each in (GUARANTEED, BURSTABLE, BURSTABLE, {})]
+    tiers = cgroups.of_tiers(pods, {"cpu": "2", "memory": "1Gi"}, MEMORY_QOS)
+    protected = {name: (tier.memory_min // MI, tier.memory_low // MI) for name, tier in tiers.items()}
+    assert protected == {"": (300, 200), "burstable": (0, 200), "besteffort": (0, 0)}
+
+
 def test_the_same_limits_in_both_versions() -> None:
     stats = Limits(1024, 50_000, 1 << 20)
     assert cgroups.files(stats, 1)["cpu.cfs_quota_us"] == "50000"
@@ -49,6 +102,9 @@ def test_the_same_limits_in_both_versions() -> None:
         "cpu.weight": "39",
         "cpu.max": "50000 100000",
         "memory.max": "1048576",
+        "memory.min": "0",
+        "memory.low": "0",
+        "memory.high": "max",
         "pids.max": "max",
     }
     assert cgroups.files(Limits(), 2)["memory.max"] == "max"

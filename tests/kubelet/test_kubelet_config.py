@@ -73,7 +73,8 @@ address allowedUnsafeSysctls authentication authorization cgroupDriver cgroupRoo
 clusterDNS clusterDomain configMapAndSecretChangeDetectionStrategy containerLogMaxFiles
 containerLogMaxSize containerLogMaxWorkers containerLogMonitorInterval containerRuntimeEndpoint
 contentType cpuCFSQuota cpuCFSQuotaPeriod cpuManagerPolicy cpuManagerPolicyOptions
-cpuManagerReconcilePeriod crashLoopBackOff draManagerReconcilePeriod enableContentionProfiling
+cpuManagerReconcilePeriod crashLoopBackOff draManagerReconcilePeriod
+defaultPodSysctls enableContentionProfiling
 enableControllerAttachDetach enableDebugFlagsHandler enableDebuggingHandlers enableProfilingHandler
 enableServer enableSystemLogHandler enableSystemLogQuery enforceNodeAllocatable eventBurst
 eventRecordQPS evictionHard evictionMaxPodGracePeriod evictionMinimumReclaim
@@ -259,13 +260,29 @@ def configured(*argv: str) -> KubeletConfig:
         ("--kube-reserved=cpu=1,memory=1Gi", {"kube_reserved": {"cpu": "1", "memory": "1Gi"}}),
         ("--eviction-hard=memory.available<5%", {"eviction_hard": {"memory.available": "5%"}}),
         ("--register-with-taints=a:NoExecute", {"taints": ({"key": "a", "effect": "NoExecute"},)}),
-        ("--feature-gates=KubeletInUserNamespace=true", {}),
+        ("--feature-gates=KubeletInUserNamespace=true", {"feature_gates": ("KubeletInUserNamespace=True",)}),
     ],
 )
 def test_a_flag_overrides_only_its_field(tmp_path: Path, flag: str, changes: dict[str, Any]) -> None:
     document = {**HEAD, "maxPods": 9, "authentication": {"x509": {"clientCAFile": "/ca"}}}
     (tmp_path / "config").write_text(json.dumps(document))
     assert configured(f"--config={tmp_path}/config", flag) == replace(parse(document), **changes)
+
+
+def test_the_fields_of_memory_qos_need_its_gate() -> None:
+    fields = {**HEAD, "memoryThrottlingFactor": 0.8, "memoryReservationPolicy": "TieredReservation"}
+    made = parse(fields)
+    assert (made.memory_throttling, made.memory_reservation, made.notes) == (0.8, "TieredReservation", ())
+    assert parse(configz.document(made, "cgroupfs")).memory_throttling == 0.8
+    off = {"featureGates": {"MemoryQoS": False}}
+    assert "changes nothing" in parse({**HEAD, **off, "memoryThrottlingFactor": 0.9}).notes[0]
+    for wrong, message in (
+        (off, "memoryReservationPolicy: needs the feature gate MemoryQoS"),
+        ({"memoryThrottlingFactor": 0}, "memoryThrottlingFactor: 0 must be greater than 0"),
+        ({"defaultPodSysctls": {"kernel.sem": "1"}}, "defaultPodSysctls: .* is not supported"),
+    ):
+        with pytest.raises(ConfigurationError, match=message):
+            parse({**fields, **wrong})
 
 
 def test_each_flag_of_the_table_has_a_field() -> None:

@@ -184,7 +184,8 @@ def test_the_seccomp_profile_of_a_container_replaces_that_of_its_pod(own: Any, p
 def test_an_unsafe_sysctl_needs_its_name_or_a_pattern(name: str, forbidden: bool) -> None:
     sysctls = [{"name": "kernel.shm_rmid_forced"}, {"name": name}]
     spec = {"hostNetwork": True, "securityContext": {"sysctls": sysctls}}
-    assert forbidden_sysctl(spec, ["kernel.msg*", "kernel.sem"]) == (name if forbidden else "")
+    cause = forbidden_sysctl(spec, ["kernel.msg*", "kernel.sem"])
+    assert cause.startswith(f'"{name}" not allow') if forbidden else not cause
 
 
 SOURCES = Sources(

@@ -277,9 +277,12 @@ def test_sysctls() -> None:
         return {"securityContext": {"sysctls": [{"name": name, "value": "1"}]}, **spec}
 
     assert forbidden_sysctl(asks("net.ipv4.tcp_syncookies"), ()) == ""
-    assert forbidden_sysctl(asks("kernel.msgmax"), ()) == "kernel.msgmax"
+    assert forbidden_sysctl(asks("kernel.msgmax"), ()) == '"kernel.msgmax" not allowlisted'
     assert forbidden_sysctl(asks("kernel.msgmax"), ("kernel.msg*",)) == ""
     assert forbidden_sysctl(asks("net.ipv4.tcp_syncookies", hostNetwork=True), ()) != ""
+    assert forbidden_sysctl(asks("net.ipv4.tcp_notsent_lowat"), ()) == ""
+    assert forbidden_sysctl(asks("user.max_pid_namespaces", hostUsers=False), ("user.*",)) == ""
+    assert "with host User enabled" in forbidden_sysctl(asks("user.max_pid_namespaces"), ("user.*",))
 
 
 def test_resource_metrics() -> None:

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from componentbase import virtualtime
+from componentbase import features, virtualtime
 from kubelet.config.settings import Settings
 from kubelet.node import address
 from kubelet.node.status import ATTACHED, adoption_patch
@@ -101,3 +101,18 @@ def test_an_adopted_node_loses_what_is_no_longer_true(tmp_path: Path) -> None:
             assert "hugepages-1Gi" not in status[part] and "example.com/dongle" in status[part]
 
     once_registered(tmp_path, scenario)
+
+
+@pytest.mark.parametrize(("version", "is_reported"), [("1.37", True), ("1.36", False)])
+def test_the_node_says_whether_it_runs_in_a_user_namespace(
+    play: Callable[..., None], version: str, is_reported: bool
+) -> None:
+    is_inside = "4294967295" not in Path("/proc/self/uid_map").read_text()
+
+    async def scenario(world: World) -> None:
+        await world.api.until(lambda: world.condition(NODE, "Ready") == "True")
+        about = world.api.objects[NODE]["status"]["nodeInfo"]
+        assert about.get("runningInUserNamespace") is (is_inside if is_reported else None)
+
+    with features.configured([], [version]):
+        play(scenario)

@@ -17,6 +17,7 @@ from kubelet.pods import resources
 
 SHARE = {"cpu": "500m", "memory": "1Mi", "pid": 100}
 MACHINE = Machine(4, 8 << 30, 0, 0, "", "", "", "", "amd64")
+FILES_OF_VERSION_2 = {"cpu.weight": "20", "memory.max": "1048576", "memory.min": "1048576", "pids.max": "100"}
 
 
 def configured(**fields: Any) -> KubeletConfig:
@@ -41,7 +42,7 @@ def written(mount: Path) -> dict[str, str]:
 @pytest.mark.parametrize(
     ("config", "version", "files"),
     [
-        (enforcing("kube-reserved"), 2, {"cpu.weight": "20", "memory.max": "1048576", "pids.max": "100"}),
+        (enforcing("kube-reserved"), 2, FILES_OF_VERSION_2),
         (
             enforcing("kube-reserved"),
             1,
@@ -80,7 +81,7 @@ def test_systemd_sets_the_limits_of_a_slice(tmp_path: Path, monkeypatch: pytest.
     monkeypatch.setattr(reserved, "SYSTEMD_RUNS", tmp_path)
     make_cgroup(tmp_path, 2, "kube.slice")
     asyncio.run(reserved.limit_daemons(enforcing("kube-reserved", "/kube.slice"), tmp_path))
-    properties = "3 CPUWeight t 20 MemoryMax t 1048576 TasksMax t 100"
+    properties = "4 CPUWeight t 20 MemoryMax t 1048576 MemoryMin t 1048576 TasksMax t 100"
     assert (calls, written(tmp_path)) == ([f"SetUnitProperties sba(sv) kube.slice true {properties}"], {})
 
 
@@ -92,7 +93,7 @@ def test_without_systemd_the_limits_of_a_slice_go_into_its_files(
     monkeypatch.setattr(reserved, "SYSTEMD_RUNS", tmp_path / "absent")
     make_cgroup(tmp_path, 2, "kube.slice")
     asyncio.run(reserved.limit_daemons(enforcing("kube-reserved", "/kube.slice"), tmp_path))
-    assert written(tmp_path) == {"cpu.weight": "20", "memory.max": "1048576", "pids.max": "100"}
+    assert written(tmp_path) == FILES_OF_VERSION_2
 
 
 @pytest.mark.parametrize(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, cast
@@ -275,3 +276,19 @@ def test_a_static_pod_stays_ready_through_a_restart_of_the_kubelet(
         )
 
     play(scenario)
+
+
+@pytest.mark.parametrize(
+    ("fields", "warning"),
+    [
+        ({"priority": 2_000_001_000, "priorityClassName": "system-node-critical"}, ""),
+        ({"priorityClassName": "system-node-critical"}, "set spec.priority too"),
+        ({"priority": 5}, "the mirror pod may be refused"),
+        ({"priority": 5, "priorityClassName": "low"}, "the mirror pod can be preempted"),
+    ],
+)
+def test_an_incomplete_or_low_priority_is_a_warning(fields: dict[str, Any], warning: str) -> None:
+    spec = {"containers": [{"name": "c", "image": "busybox"}], **fields}
+    manifest = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": spec}
+    _, warnings = static_pod(json.dumps(manifest).encode(), "web.yaml", "worker-0")
+    assert [warning in each for each in warnings] == [True] * bool(warning)
