@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import itertools
 import json
+import re
 import shutil
 import subprocess
 from collections.abc import Iterator
@@ -15,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from kubelet.config import configz
 from pki.selfsigned import ensure_pair
@@ -97,19 +99,24 @@ def settings_of_real_kubelet(path: Path) -> dict[str, Any] | None:
     shutil.copy(certificate, path.parent / "ca.pem")
     command = [str(shutil.which("kubelet")), f"--config={path}", "--exit-on-lock-contention", "--v=5"]
     command += ["--logging-format=json", f"--root-dir={path.parent}", f"--cert-dir={path.parent}"]
-    command += [f"--tls-cert-file={certificate}", f"--tls-private-key-file={key}"]
+    command += [f"--tls-cert-file={certificate}", f"--tls-private-key-file={key}", "--fail-cgroupv1=false"]
     log = subprocess.run(command, capture_output=True, text=True, timeout=60, env={}, check=False).stderr
     if "no lock file specified" not in log:
         return None
-    [line] = [line for line in log.splitlines() if '"msg":"KubeletConfiguration"' in line]
-    settings = json.loads(line)["configuration"]
-    return {**settings, "TLSMinVersion": settings["TLSMinVersion"] or "VersionTLS12"}
+    [line] = [
+        line for line in log.splitlines() if re.search('"msg":"(Effective )?KubeletConfiguration"', line)
+    ]
+    entry = json.loads(line)
+    return protections(entry.get("configuration") or yaml.safe_load(entry["config"]))
 
 
 def protections(settings: dict[str, Any]) -> dict[str, Any]:
-    """In lower case, because the real kubelet logs the names of Go's fields."""
-    lowered = json.loads(json.dumps(settings).lower())
-    return {name: lowered[name.lower()] for name in KUBELET_FIELDS}
+    """In lower case and without zero values: 1.34 logs the names of Go's fields, and 1.37 omits zeros."""
+    lowered = json.loads(
+        json.dumps(settings).lower(), object_hook=lambda fields: {k: v for k, v in fields.items() if v}
+    )
+    lowered.setdefault("tlsminversion", "versiontls12")
+    return {name: lowered.get(name.lower()) for name in KUBELET_FIELDS}
 
 
 @pytest.mark.needs("kubelet")
@@ -124,8 +131,8 @@ def test_the_kubelets_agree(tmp_path: Path) -> None:
             continue
         assert theirs is not None, slip
         ours = configz.document(files.read("kubelet", path), "cgroupfs")
-        assert protections(ours) == protections(theirs), slip
+        assert protections(ours) == theirs, slip
     for slip in refused[:REFUSED]:
         theirs = settings_of_real_kubelet(files.write(tmp_path, "kubelet", slip.text))
         # The real one checks the mode only after the point where this test ends it.
-        assert theirs is None or theirs["Authorization"]["Mode"] == "webhook", slip
+        assert theirs is None or slip.line.strip() == "mode: webhook", slip
