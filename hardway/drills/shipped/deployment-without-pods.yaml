@@ -15,7 +15,7 @@ check:
   The Deployment web is ready, and serves its page: serves
 hints:
   - A Deployment does not create pods itself. Look at `kubectl -n $NS get replicasets`.
-  - The events in `kubectl -n $NS describe replicasets` show the API server's error message.
+  - The events in `kubectl -n $NS describe replicasets --show-events` show the API server's error message.
   - Run `kubectl -n $NS create serviceaccount storefront`. The ReplicaSet retries only after a back-off, which you can skip with `kubectl -n $NS rollout restart deployment/web`.
 solve: |
   kubectl -n $NS create serviceaccount storefront

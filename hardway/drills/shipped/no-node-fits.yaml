@@ -15,7 +15,7 @@ check:
 experiments:
   The scheduler cannot place its pods on any other node: fits_only_worker web
 hints:
-  - The scheduler reports its reasons in the events of `kubectl -n $NS describe pods`.
+  - The scheduler reports its reasons in the events of `kubectl -n $NS describe pods --show-events`.
   - Compare the pod's Node-Selectors with `kubectl get node $WORKER --show-labels`, letter by letter.
   - Run `kubectl label node $WORKER hardway.dev/$NS-disk=ssd --overwrite`.
 solve: kubectl label node $WORKER hardway.dev/$NS-disk=ssd --overwrite

@@ -18,7 +18,7 @@ experiments:
     node=$(node_for "$(plain_spec true)")
     [ -z "$node" ] || reject "A pod without tolerations was scheduled to $node."
 hints:
-  - The scheduler reports why each node does not fit. See `kubectl -n $NS describe pods`.
+  - The scheduler reports why each node does not fit. See `kubectl -n $NS describe pods --show-events`.
   - Compare the pod's Tolerations with the Taints in `kubectl describe node $WORKER`. The key, the value and the effect must all match.
   - Change the toleration's effect to NoSchedule with `kubectl -n $NS edit deployment web`.
 solve: |

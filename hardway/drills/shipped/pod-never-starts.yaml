@@ -13,7 +13,7 @@ check:
     prints '(^|/)busybox(:1\.35($|[.@-])|@)' echo "$image" || reject "The image is $image."
 hints:
   - Look at the STATUS column of `kubectl -n $NS get pods`.
-  - The events at the end of `kubectl -n $NS describe pods` show what the kubelet has tried.
+  - The events at the end of `kubectl -n $NS describe pods --show-events` show what the kubelet has tried.
   - The image tag has a typo. Run `kubectl -n $NS set image deployment/web web=busybox:1.35`.
 solve: kubectl -n $NS set image deployment/web web=busybox:1.35
 cause: >

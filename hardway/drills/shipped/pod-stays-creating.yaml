@@ -21,7 +21,7 @@ check:
     prints '"secret(KeyRef|Ref)?"' echo "$spec" || reject "The pod uses no Secret."
     fails prints confidential echo "$spec" || reject "Everyone who can read the Deployment can read the page."
 hints:
-  - The kubelet mounts a pod's volumes before it starts the containers. It reports problems in the events of `kubectl -n $NS describe pods`.
+  - The kubelet mounts a pod's volumes before it starts the containers. It reports problems in the events of `kubectl -n $NS describe pods --show-events`.
   - Compare the pod's volumes with `kubectl -n $NS get secrets`.
   - Set `secretName` to web-pages with `kubectl -n $NS edit deployment web`.
 solve: |

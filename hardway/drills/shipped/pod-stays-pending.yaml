@@ -14,7 +14,7 @@ check:
     requests=$(kubectl get pods -l app=web -o 'jsonpath={.items[*].spec.resources.requests.cpu}{.items[*].spec.containers[*].resources.requests.cpu}')
     prints '[1-9]' echo "$requests" || reject "The pod has no CPU request."
 hints:
-  - A pod without a node is waiting for the scheduler, which reports its reasons in `kubectl -n $NS describe pods`.
+  - A pod without a node is waiting for the scheduler, which reports its reasons in `kubectl -n $NS describe pods --show-events`.
   - Compare the pod's requests with Allocatable in `kubectl describe node $WORKER`. Pay attention to the unit.
   - Run `kubectl -n $NS set resources deployment/web --requests=cpu=25m`.
 solve: kubectl -n $NS set resources deployment/web --requests=cpu=25m

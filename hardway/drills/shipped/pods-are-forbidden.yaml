@@ -22,7 +22,7 @@ check:
   The Deployment web is ready, and serves its page: serves
 hints:
   - No pod exists, so the API server must have rejected it. The error message went to the ReplicaSet.
-  - Read `kubectl -n $NS describe replicasets` and `kubectl get namespace $NS --show-labels`.
+  - Read `kubectl -n $NS describe replicasets --show-events` and `kubectl get namespace $NS --show-labels`.
   - A web server needs no privileges. Remove the `securityContext` with `kubectl -n $NS edit deployment web`.
 solve: |
   kubectl -n $NS patch deployment web --type=json \

@@ -27,7 +27,7 @@ experiments:
   Both pods come back after they are deleted: replace_pods web; within 45 serves
 hints:
   - The missing pod is not Pending, it does not exist at all. So look at the object that should have created it.
-  - Read `kubectl -n $NS describe replicasets` and `kubectl -n $NS describe quota`.
+  - Read `kubectl -n $NS describe replicasets --show-events` and `kubectl -n $NS describe quota`.
   - Run `kubectl -n $NS set resources deployment/web --requests=memory=24Mi`.
 solve: kubectl -n $NS set resources deployment/web --requests=memory=24Mi
 cause: >
