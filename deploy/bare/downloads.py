@@ -165,6 +165,14 @@ def _kubeadm_programs(chosen: Collection[str]) -> dict[str, Path]:
     return found
 
 
+def _pinned_kubectl(places: Collection[str]) -> dict[str, Path]:
+    """Return the kubectl that belongs to the pinned kubeadm, because the one on the PATH may be newer."""
+    number = pinned.CLIENT.file.split("-")[2]
+    program, place = pinned.folder_of(pinned.CLIENT) / "root/bin/kubectl", f"{VERSIONS}/kubectl_{number}"
+    is_missing = f"{VERSIONS}/kubeadm_{number}" in places and place not in places
+    return {place: program} if is_missing and program.exists() else {}
+
+
 def offer(
     target: Path,
     given: Mapping[str, Path] | None,
@@ -187,7 +195,9 @@ def offer(
         chosen = json.loads((target / CHOSEN).read_bytes())
         wanted = {place: source for place, source in _default_downloads().items() if place not in chosen}
     brought = _kubeadm_programs(chosen) if needs_kubeadm else {}
-    wanted |= {**brought, **_our_kubelets([*chosen, *brought]), "kubeadm/version": f"{release}\n"}
+    offered = [*chosen, *brought]
+    wanted |= {**brought, **_pinned_kubectl(offered), **_our_kubelets(offered)}
+    wanted["kubeadm/version"] = f"{release}\n"
     if restrict_oom and PLACES["runc"] in wanted:
         wanted |= {REAL_RUNC: wanted[PLACES["runc"]], PLACES["runc"]: LIMITED_RUNC}
     for place, source in wanted.items():

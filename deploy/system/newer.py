@@ -28,6 +28,7 @@ class Program:
     version: Version
     source: pinned.Source
     path: str  # in the package
+    is_optional: bool = False  # an older version works too, so a failed download is not reported
 
 
 # These Debian 13 builds only need glibc 2.34, which Debian 12 and Ubuntu 22.04 provide. This containerd works
@@ -35,6 +36,8 @@ class Program:
 CONTAINERD = Program("containerd", (1, 7), pinned.CONTAINERD, "usr/bin/containerd")
 KUBECTL_OF_DEBIAN = Program("kubectl", (1, 32), pinned.CLIENT_OF_DEBIAN, "usr/bin/kubectl")
 KUBECTL = Program("kubectl", (1, 34), pinned.CLIENT, "bin/kubectl")
+# Only this one is within kubectl's supported skew of one minor version.
+NEWEST_KUBECTL = Program("kubectl", (1, 36), pinned.NEWEST_CLIENT, "usr/bin/kubectl", is_optional=True)
 # The tests compare with `etcdctl snapshot restore` and the v2 API, which etcd 3.6 has dropped.
 ETCD_FOR_TESTS = Program("etcd", (3, 5), pinned.ETCD, "usr/bin/etcd")
 VERSION_ARGUMENTS = {
@@ -50,7 +53,7 @@ def programs() -> list[Program]:
     has_conda = platform.machine() == pinned.CONDA_MACHINE
     if shutil.which("apt-get") is None:
         return [KUBECTL] if has_conda else []
-    return [KUBECTL if has_conda else KUBECTL_OF_DEBIAN, CONTAINERD]
+    return [KUBECTL if has_conda else KUBECTL_OF_DEBIAN, NEWEST_KUBECTL, CONTAINERD]
 
 
 def bring(program: Program, step: Callable[[str], None]) -> str:
@@ -78,6 +81,8 @@ def _add(program: Program, step: Callable[[str], None]) -> str:
         packages.says(tree / program.path, *VERSION_ARGUMENTS[program.name])  # it may need a newer libc
         searchpath.add_to_path(tree, place)
     except (pinned.FetchError, debs.DebError, OSError) as error:
+        if program.is_optional:
+            return ""
         wanted = ".".join(map(str, program.version))
         return (
             f"cannot fetch {program.name} {wanted}, so the machine's version is used, if there is one: "

@@ -94,6 +94,13 @@ class Debian13:
             debs.run(["dpkg-deb", "--extract", package, root])
 
 
+@dataclass(frozen=True)
+class Debian14(Debian13):
+    """The same for Debian 14. It is not released yet, so its upstream versions still change."""
+
+    codename: ClassVar[str] = "forky"
+
+
 class Source(Protocol):
     """A pinned package. Its `repr` identifies its content."""
 
@@ -114,6 +121,7 @@ HELM = Conda(
     "3ffe57d53a8e727ac8c896efad0c2cd334bda2aa9d79332a0b63beccbbff693b",
 )
 CLIENT_OF_DEBIAN = Debian13(("kubectl=1.32.3+*",), "kubectl_*.deb")
+NEWEST_CLIENT = Debian14(("kubectl",), "kubectl_*.deb")
 CONTAINERD = Debian13(("containerd=1.7.24~*",), "containerd_*.deb")
 ETCD = Debian13(("etcd-client=3.5.*", "etcd-server=3.5.*"), "etcd-*.deb")
 

@@ -8,6 +8,7 @@ import pytest
 
 from componentbase import installed, version
 from deploy.bare import downloads
+from deploy.system import pinned
 from tests.support.privatemachine import PrivateMachine
 
 pytestmark = [pytest.mark.medium, pytest.mark.needs("root")]
@@ -57,6 +58,17 @@ def test_kubeadm_comes_from_the_machine_unless_the_user_brings_one(machine: Priv
     assert downloads.offer(TARGET, None, restrict_oom=False, needs_kubeadm=True) == []
     assert versions() == {f"kubeadm_1.{MINOR}.3", f"kubelet_1.{MINOR}.3"}
     assert not any(TARGET.glob("versions/kubectl*"))
+
+
+def test_the_pinned_kubeadm_has_its_kubectl_beside_a_newer_one(
+    machine: PrivateMachine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pinned, "folder_of", lambda source: MINE)
+    machine.write(MINE / "root/bin/kubectl", "pinned")
+    machine.install("kubeadm", "echo v1.34.3")
+    machine.install("kubectl", "echo v1.36.4")
+    downloads.offer(TARGET, None, restrict_oom=False, needs_kubeadm=True)
+    assert {"kubectl_1.34.3", "kubectl_1.36.4"} <= versions()
 
 
 def test_a_program_is_copied_again_only_after_a_change(machine: PrivateMachine) -> None:

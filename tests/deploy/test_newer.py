@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from componentbase import installed
+from componentbase.version import MINORS
 from deploy.system import newer, packages, pinned
 from tests.support.ports import free_port
 
@@ -53,6 +54,16 @@ def test_only_an_older_program_is_passed_over(machine: Path, script: str, used: 
         write_kubectl(machine, script)
     assert newer.bring(newer.KUBECTL, print) == ""
     assert packages.says("kubectl").strip() == used
+
+
+@pytest.mark.parametrize(("newest", "used"), [("echo v1.36.4", "v1.36.4"), ("exit 1", "v1.34.3")])
+def test_the_newest_kubectl_is_preferred_if_it_works(machine: Path, newest: str, used: str) -> None:
+    as_if_fetched("echo v1.34.3")
+    write_kubectl(pinned.folder_of(pinned.NEWEST_CLIENT) / "root/usr/bin", newest)
+    for _ in range(2):
+        assert [newer.bring(each, print) for each in (newer.KUBECTL, newer.NEWEST_KUBECTL)] == ["", ""]
+        assert packages.says("kubectl").strip() == used
+    assert newer.NEWEST_KUBECTL.version[1] >= MINORS[-1] - 1, "look for a package within the supported skew"
 
 
 def test_ours_is_withdrawn_when_the_machine_gets_a_newer_one(machine: Path) -> None:

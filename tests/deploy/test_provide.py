@@ -52,7 +52,7 @@ def debian(machine: PrivateMachine, monkeypatch: pytest.MonkeyPatch) -> Iterator
         for name, script in {"apt-get": APT_GET, "tar": TAR, "dpkg-deb": DPKG_DEB}.items():
             machine.install(name, script)
         machine.install("apt-cache", APT_CACHE)
-        machine.install("kubectl", "echo v1.34.0")
+        machine.install("kubectl", "echo v1.36.0")
         machine.write("/proc/self/uid_map", "0 0 4294967295\n")
         for name in ("unknown", "downloaded"):
             machine.write(f"/run/{name}", "", 0o666)

@@ -8,7 +8,6 @@ import shutil
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import ClassVar
 
 from deploy.system import debs, pinned
 from deploy.system.pinned import NODE, Conda, Debian13, Source
@@ -18,13 +17,8 @@ VERSION_IS_GONE = re.compile(r"Version '.+' for '.+' was not found")  # apt's er
 
 
 @dataclass(frozen=True)
-class Debian14(Debian13):
-    """The same for Debian 14. It is not released yet, so its upstream versions still change.
-
-    Once it has replaced a pinned version, the packages of Debian 13 are used if they match the same patterns.
-    """
-
-    codename: ClassVar[str] = "forky"
+class Debian14(pinned.Debian14):
+    """Once Debian 14 has replaced a pinned version, the packages of Debian 13 are used if they match."""
 
     def unpack(self, scratch: Path, root: Path) -> None:
         try:
@@ -68,7 +62,6 @@ GO = Conda("go-1.26.3-h1a1113d_0.conda", "79ca91d63d14f0eb151a6e3e199b880e277e84
 ETCD = Debian14(("etcd-server=3.5.*",), "etcd-server_*.deb")
 # For the comparison of permissions, because the fallback of ETCD, from Debian 13, lacks later fixes.
 NEWEST_ETCD = Debian14(("etcd-server",), "etcd-server_*.deb")
-KUBECTL = Debian14(("kubectl",), "kubectl_*.deb")
 CONTAINERD_2 = Debian14(("containerd=2.*",), "containerd_*.deb")
 REDIS = Distribution("redis-tools")  # it has the server too, under the name redis-check-rdb
 # With all their dependencies, these packages are the root file system of an image.
@@ -101,7 +94,7 @@ PROGRAMS: Mapping[str, tuple[Source, str]] = {
     "go": (GO, "go/bin/go"),
     "etcd>=3.5": (ETCD, "usr/bin/etcd"),
     "etcd>=3.5.30": (NEWEST_ETCD, "usr/bin/etcd"),
-    "kubectl>=1.36": (KUBECTL, "usr/bin/kubectl"),
+    "kubectl>=1.36": (pinned.NEWEST_CLIENT, "usr/bin/kubectl"),
     "containerd>=2.0": (CONTAINERD_2, "usr/bin/containerd"),
     "buildah": (Distribution("buildah"), "usr/bin/buildah"),
     "nginx": (Distribution("nginx"), "usr/sbin/nginx"),
