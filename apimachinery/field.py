@@ -54,6 +54,11 @@ def invalid(path: str, value: Any, detail: str) -> Cause:
     return Cause("FieldValueInvalid", f"Invalid value: {show(value)}: {detail}", path)
 
 
+def invalid_without_value(path: str, detail: str) -> Cause:
+    """An invalid field whose value is too large to show."""
+    return Cause("FieldValueInvalid", f"Invalid value: {detail}", path)
+
+
 def immutable(path: str, value: Any) -> Cause:
     return invalid(path, value, IMMUTABLE)
 

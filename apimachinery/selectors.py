@@ -379,3 +379,11 @@ def isolates(policy: o.AnyObject, pod: o.AnyObject, direction: str) -> bool:
         return False
     selector = label_selector_from(o.spec(policy).get("podSelector") or {})
     return direction in o.spec(policy).get("policyTypes", ()) and selector.matches(o.labels(pod))
+
+
+def selects_trust_bundle(source: o.AnyObject, bundle: o.AnyObject) -> bool:
+    """True if a pod's `clusterTrustBundle` source selects a bundle. A signer's name needs a labelSelector."""
+    if name := source.get("name"):
+        return bool(name == o.name(bundle))
+    has_signer = source.get("signerName") == o.spec(bundle).get("signerName")
+    return has_signer and label_selector_from(source.get("labelSelector")).matches(o.labels(bundle))

@@ -110,6 +110,12 @@ JOBS: GVR[api.Job] = _of("batch", "jobs", "Job")
 CERTIFICATESIGNINGREQUESTS: GVR[api.CertificateSigningRequest] = _of(
     "certificates.k8s.io", "certificatesigningrequests", "CertificateSigningRequest", namespaced=False
 )
+CLUSTERTRUSTBUNDLES: GVR[api.ClusterTrustBundle] = _of(
+    "certificates.k8s.io", "clustertrustbundles", "ClusterTrustBundle", namespaced=False
+)
+PODCERTIFICATEREQUESTS: GVR[api.PodCertificateRequest] = _of(
+    "certificates.k8s.io", "podcertificaterequests", "PodCertificateRequest"
+)
 LEASES: GVR[api.Lease] = _of("coordination.k8s.io", "leases", "Lease")
 ENDPOINTSLICES: GVR[api.EndpointSlice] = _of("discovery.k8s.io", "endpointslices", "EndpointSlice")
 NEW_EVENTS: GVR[api.EventsV1Event] = _of("events.k8s.io", "events", "Event")

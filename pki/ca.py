@@ -124,7 +124,8 @@ def _base(
     )
 
 
-def _key_usage(*, authority: bool) -> x509.KeyUsage:
+def key_usage(*, authority: bool) -> x509.KeyUsage:
+    """The key usage of a CA, or of a leaf certificate for TLS."""
     return x509.KeyUsage(
         digital_signature=True,
         key_cert_sign=authority,
@@ -163,7 +164,7 @@ class Authority:
         name = x509.Name([common_name_attribute(common_name)])
         builder = _base(name, name, key, now=now or utc_now(), lifetime=lifetime)
         builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
-        builder = builder.add_extension(_key_usage(authority=True), critical=True)
+        builder = builder.add_extension(key_usage(authority=True), critical=True)
         return cls(builder.sign(key, hashes.SHA256()), key)
 
     def issue(self, profile: Profile, key: Key, *, now: datetime.datetime | None = None) -> x509.Certificate:
@@ -175,7 +176,7 @@ class Authority:
         issuer_id = x509.SubjectKeyIdentifier.from_public_key(self.key.public_key())
         builder = (
             builder.add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-            .add_extension(_key_usage(authority=False), critical=True)
+            .add_extension(key_usage(authority=False), critical=True)
             .add_extension(
                 x509.ExtendedKeyUsage(
                     [x509.ObjectIdentifier(oid) for oid in sorted(usage.value for usage in profile.usages)]

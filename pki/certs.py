@@ -45,6 +45,22 @@ def public_bytes(key: PublicKeyTypes) -> bytes:
     return key.public_bytes(serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo)
 
 
+def parse_certificate(der: bytes) -> x509.Certificate | None:
+    """Return the certificate, or None if it or one of its extensions is malformed."""
+    try:
+        certificate = x509.load_der_x509_certificate(der)
+        list(certificate.extensions)  # the library parses them only now
+    except (
+        ValueError,
+        TypeError,
+        x509.InvalidVersion,
+        x509.DuplicateExtension,
+        x509.UnsupportedGeneralNameType,
+    ):
+        return None
+    return certificate
+
+
 def _usages(certificate: x509.Certificate) -> frozenset[str]:
     try:
         usages = certificate.extensions.get_extension_for_class(x509.ExtendedKeyUsage).value

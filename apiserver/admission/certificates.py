@@ -1,6 +1,7 @@
-"""Plugins for CertificateSigningRequests.
+"""Plugins for CertificateSigningRequests, PodCertificateRequests and ClusterTrustBundles.
 
-The server itself records who made a request. Approving and signing need a permission for the signer.
+The server itself records who made a CertificateSigningRequest. Approving, signing and publishing a signer's
+bundle each need a permission for that signer.
 """
 
 from __future__ import annotations
@@ -10,13 +11,18 @@ import base64
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
+from apimachinery import errors, field
+from apimachinery import objects as o
 from apiserver.admission.base import Plugin, forbid, is_create
+from apiserver.admission.escalation import changes_only_gc_fields
 from apiserver.auth.authorize import Attributes
 from apiserver.registry.call import Call
 from apiserver.request.user import MASTERS
 
 GROUP, RESOURCE = "certificates.k8s.io", "certificatesigningrequests"
 IDENTITY = ("username", "uid", "groups", "extra")
+POD_REQUESTS, BUNDLES = "podcertificaterequests", "clustertrustbundles"
+CLOCK_SKEW = 300  # the most seconds between now and the start of a new pod certificate
 API_CLIENT = "kubernetes.io/kube-apiserver-client"
 
 
@@ -34,8 +40,8 @@ class CertificateRequestor(Plugin):
     async def mutate(self, call: Call) -> None:
         assert call.obj is not None
         spec = call.obj.setdefault("spec", {})
-        for field in IDENTITY:
-            spec.pop(field, None)
+        for name in IDENTITY:
+            spec.pop(name, None)
         spec.update(call.user.as_dict())
 
 
@@ -44,13 +50,17 @@ class SignerPlugin(Plugin):
 
     verb, done = "", ""
 
-    def _may(self, call: Call) -> None:
-        """Raises 403 unless the user has the verb for this signer or for all signers of its domain."""
-        assert call.old is not None
-        signer = str((call.old.get("spec") or {}).get("signerName", ""))
+    def _is_allowed(self, call: Call, signer: str) -> bool:
+        """True if the user has the verb for this signer or for all signers of its domain."""
         names = (signer, f"{signer.partition('/')[0]}/*")
         wanted = (Attributes(call.user, self.verb, GROUP, "signers", "", name, version="*") for name in names)
-        if not any(self.context.authorizer.allows(each) for each in wanted):
+        return any(self.context.authorizer.allows(each) for each in wanted)
+
+    def _may(self, call: Call) -> None:
+        """Raises 403 unless the user has the verb for the signer of the stored request."""
+        assert call.old is not None
+        signer = o.spec(call.old).get("signerName", "")
+        if not self._is_allowed(call, signer):
             raise forbid(call, f'user not permitted to {self.done} requests with signerName "{signer}"')
 
 
@@ -83,6 +93,50 @@ class CertificateSigning(SignerPlugin):
         new, old = call.obj.get("status") or {}, call.old.get("status") or {}
         if new.get("certificate") != old.get("certificate") or new.get("conditions") != old.get("conditions"):
             self._may(call)
+
+
+class PodCertificateSigning(SignerPlugin):
+    """The plugin that checks who decides a PodCertificateRequest, and when. It is always on."""
+
+    verb = "sign"
+
+    resources = (POD_REQUESTS,)
+
+    def handles(self, call: Call) -> bool:
+        return call.is_for(GROUP, POD_REQUESTS) and call.subresource == "status"
+
+    async def validate(self, call: Call) -> None:
+        assert call.obj is not None and call.old is not None
+        status, signer = o.status(call.obj), o.spec(call.old).get("signerName", "")
+        if status == o.status(call.old):
+            return
+        start = status.get("notBefore")
+        if start and abs(o.parse_time(start) - self.context.registry.settings.now()) >= CLOCK_SKEW:
+            detail = "must be set to within 5 minutes of kube-apiserver's current time"
+            cause = field.invalid("status.notBefore", start, detail)
+        elif not self._is_allowed(call, signer):
+            detail = f'User {field.quote(call.user.name)} is not permitted to "sign" for signer "{signer}"'
+            cause = field.forbidden("spec.signerName", detail)
+        else:
+            return
+        raise errors.invalid(GROUP, call.kind.kind, call.name, [cause])
+
+
+class ClusterTrustBundleAttest(SignerPlugin):
+    """The plugin that requires permission to attest from users who write the bundle of a signer."""
+
+    verb = "attest"
+
+    resources = (BUNDLES,)
+
+    def handles(self, call: Call) -> bool:
+        return call.is_for(GROUP, BUNDLES) and call.obj is not None
+
+    async def validate(self, call: Call) -> None:
+        assert call.obj is not None
+        signer = o.spec(call.obj).get("signerName")
+        if signer and not changes_only_gc_fields(call) and not self._is_allowed(call, signer):
+            raise forbid(call, f'user not permitted to attest for signerName "{signer}"')
 
 
 class CertificateSubjectRestriction(Plugin):

@@ -38,7 +38,7 @@ class EscalationCheck(Plugin):
     async def mutate(self, call: Call) -> None:
         """Changes nothing. As in Kubernetes, the check comes after all changes and before validation."""
         assert call.obj is not None
-        if call.old is not None and _significant(call.old) == _significant(call.obj):
+        if changes_only_gc_fields(call):
             return
         try:
             self._verify(call, call.obj)
@@ -81,6 +81,11 @@ class EscalationCheck(Plugin):
     def _check(self, call: Call, rules: Sequence[Rule]) -> None:
         if missing := self._missing(call, rules):
             raise forbid(call, _message(call, missing))
+
+
+def changes_only_gc_fields(call: Call) -> bool:
+    """True for an update that changes at most what the garbage collector needs to change."""
+    return call.old is not None and call.obj is not None and _significant(call.old) == _significant(call.obj)
 
 
 def _significant(obj: Object) -> Object:

@@ -17,6 +17,7 @@ from apimachinery import objects as o
 from apimachinery.kinds.pod.annotations import MIRROR
 from apimachinery.nodelabels import kubelet_may_set
 from apimachinery.objects import Object
+from apiserver.admission import nodecertificates
 from apiserver.admission.base import Plugin, forbid, is_create
 from apiserver.admission.nodeaudiences import Missing, pod_names_audience
 from apiserver.auth import references
@@ -60,6 +61,8 @@ class NodeRestriction(Plugin):
             await self._pod(call, node)
         elif call.is_for("", "serviceaccounts") and call.subresource == "token":
             await self._token(call, node)
+        elif call.is_for("certificates.k8s.io", "podcertificaterequests"):
+            await nodecertificates.check_request(self.context, call, node)
         elif (check := _CHECKS.get((call.kind.group, call.kind.resource))) and (why := check(call, node)):
             raise forbid(call, why)
 

@@ -15,6 +15,8 @@ from apiserver.admission.certificates import (
     CertificateRequestor,
     CertificateSigning,
     CertificateSubjectRestriction,
+    ClusterTrustBundleAttest,
+    PodCertificateSigning,
 )
 from apiserver.admission.chain import AdmissionChain
 from apiserver.admission.claimstatus import ClaimStatusAuthorization
@@ -85,6 +87,7 @@ ORDER: tuple[type[Plugin], ...] = (
     RuntimeClass,
     CertificateApproval,
     CertificateSigning,
+    ClusterTrustBundleAttest,
     CertificateSubjectRestriction,
     DefaultIngressClass,
     DenyServiceExternalIPs,
@@ -123,7 +126,6 @@ GATED = {
 }
 """Plugins that a feature gate can turn off."""
 GATED_OFF = {
-    "ClusterTrustBundleAttest": "ClusterTrustBundle",
     "JobValidation": "WorkloadWithJob",
     "PodGroupProtection": "GenericWorkload",
     "PodGroupWorkloadExists": "GenericWorkload",
@@ -133,6 +135,7 @@ GATED_OFF = {
 ALWAYS_FIRST: tuple[type[Plugin], ...] = (Privileged,)
 ALWAYS_LAST: tuple[type[Plugin], ...] = (
     CertificateRequestor,
+    PodCertificateSigning,
     AdminAccess,
     AdminAccessStatus,
     ClaimStatusAuthorization,

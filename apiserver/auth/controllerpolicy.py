@@ -215,6 +215,11 @@ _CLUSTER: dict[str, list[Rule]] = {
         EVENTS,
     ],
     "generic-garbage-collector": [rule("delete get list patch update watch", "*", "*"), EVENTS],
+    "kube-apiserver-serving-clustertrustbundle-publisher": [
+        rule("attest", CERTIFICATES, "signers", "kubernetes.io/kube-apiserver-serving"),
+        rule("create delete list update watch", CERTIFICATES, "clustertrustbundles"),
+        EVENTS,
+    ],
     "legacy-service-account-token-cleaner": [
         rule("get", "", "configmaps", "kube-apiserver-legacy-service-account-token-tracking"),
         rule("delete patch", "", "secrets"),
@@ -237,6 +242,7 @@ _CLUSTER: dict[str, list[Rule]] = {
         rule(READ, "", "nodes"),
         rule("patch", "", "pods/status"),
     ],
+    "podcertificaterequestcleaner": [rule("delete get list watch", CERTIFICATES, "podcertificaterequests")],
     "resource-claim-controller": [
         rule(READ, "", "pods"),
         rule("update", "", "pods/finalizers"),
@@ -269,6 +275,8 @@ _CLUSTER: dict[str, list[Rule]] = {
 
 CONTROLLERS = {**_WORKLOADS, **_NETWORK, **_STORAGE, **_CLUSTER}
 GATES = {
+    "kube-apiserver-serving-clustertrustbundle-publisher": "ClusterTrustBundle",
+    "podcertificaterequestcleaner": "PodCertificateRequest",
     "storage-version-migrator-controller": "StorageVersionMigrator",
 }
 """The roles that are created only while a feature gate is on, with that gate."""

@@ -17,6 +17,7 @@ from apiserver.auth.policy import node_rules
 from apiserver.auth.rbac import rule_allows
 from apiserver.storage.cacher import Cacher
 from apiserver.storage.watchcache import ResourceCache
+from componentbase import features
 
 Result = tuple[Decision, str]
 
@@ -51,8 +52,8 @@ def _selects_node(wanted: Attributes, node: str) -> bool:
 class NodeAuthorizer:
     def __init__(self, cacher: Cacher, scheme: Scheme) -> None:
         def cache_of(group: str, resource: str) -> ResourceCache:
-            kind = scheme.built_in(group, resource)
-            return cacher.of(kind)
+            kind = scheme.resource(group, "v1", resource)
+            return cacher.of(kind) if kind else ResourceCache()
 
         self._graph = Graph(cache_of)
         self._rules = node_rules()
@@ -64,6 +65,7 @@ class NodeAuthorizer:
             ("", "pods"): self._pod,
             ("", "secrets"): self._read,
             ("", "serviceaccounts"): self._service_account,
+            ("certificates.k8s.io", "podcertificaterequests"): self._certificate_request,
             ("coordination.k8s.io", "leases"): _lease,
             ("resource.k8s.io", "resourceclaims"): self._get,
             ("resource.k8s.io", "resourceslices"): self._slice,
@@ -130,6 +132,19 @@ class NodeAuthorizer:
         if wanted.verb == "get" or wanted.name:
             return self._related(node, wanted)
         return _no("can only list/watch pods with spec.nodeName field selector")
+
+    def _certificate_request(self, node: str, wanted: Attributes) -> Result:
+        if not features.enabled("PodCertificateRequest"):
+            return _no()
+        if wanted.subresource:
+            return _no("nodes may not access the status subresource of PodCertificateRequests")
+        if wanted.verb in ("create", "get"):
+            return ALLOWED if wanted.verb == "create" else self._related(node, wanted)
+        if wanted.verb not in READ:
+            return _no(f"nodes may not {wanted.verb} podcertificaterequests")
+        if _selects_node(wanted, node):
+            return ALLOWED
+        return _no("can only list/watch podcertificaterequests with nodeName field selector")
 
     def _slice(self, node: str, wanted: Attributes) -> Result:
         if wanted.subresource:

@@ -96,12 +96,13 @@ class Graph:
         self._with_node_name = {
             "volumeattachments": cache_of("storage.k8s.io", "volumeattachments"),
             "resourceslices": cache_of("resource.k8s.io", "resourceslices"),
+            "podcertificaterequests": cache_of("certificates.k8s.io", "podcertificaterequests"),
         }
 
     def has_path(self, source: Ref, node: str) -> bool:
         resource, namespace, name = source
         if resource in self._with_node_name:
-            entry = None if namespace else self._with_node_name[resource].get(name)
+            entry = self._with_node_name[resource].get(f"{namespace}/{name}" if namespace else name)
             return entry is not None and o.spec(entry.decoded()).get("nodeName") == node
         return _node(node) in self._pods.targets(source) or any(
             _node(node) in self._pods.targets(claim) for claim in self._volumes.targets(source)

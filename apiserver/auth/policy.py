@@ -8,9 +8,10 @@ Kubernetes gives them (plugin/pkg/auth/authorizer/rbac/bootstrappolicy).
 from __future__ import annotations
 
 from apimachinery.objects import Object
-from apiserver.auth.controllerpolicy import enabled_roles
+from apiserver.auth.controllerpolicy import CERTIFICATES, enabled_roles
 from apiserver.auth.policyhelpers import EVENTS, FULL, RBAC_GROUP, READ, WRITE, rule, url
 from apiserver.auth.rules import Rule
+from componentbase import features
 
 VERSION = f"{RBAC_GROUP}/v1"
 BOOTSTRAP_LABEL = {"kubernetes.io/bootstrapping": "rbac-defaults"}
@@ -66,6 +67,19 @@ DISCOVERY = (
 )
 
 
+READ_TRUST_BUNDLES = rule(READ, CERTIFICATES, "clustertrustbundles")
+GATES = {"system:cluster-trust-bundle-discovery": "ClusterTrustBundle"}
+"""The cluster roles that are created, with their bindings, only while a feature gate is on."""
+
+
+def _with_gate(gate: str, *rules: Rule) -> tuple[Rule, ...]:
+    return rules if features.enabled(gate) else ()
+
+
+def _enabled[Row](table: dict[str, Row]) -> dict[str, Row]:
+    return {name: row for name, row in table.items() if name not in GATES or features.enabled(GATES[name])}
+
+
 def node_rules() -> list[Rule]:
     """The rules for all nodes. Those for single objects are in the Node authorizer."""
     return [
@@ -93,7 +107,9 @@ def node_rules() -> list[Rule]:
         rule(READ, "node.k8s.io", "runtimeclasses"),
         rule("get", "resource.k8s.io", "resourceclaims"),
         rule("deletecollection", "resource.k8s.io", "resourceslices"),
+        *_with_gate("ClusterTrustBundle", READ_TRUST_BUNDLES),
         rule("get", "", "serviceaccounts"),
+        *_with_gate("PodCertificateRequest", rule(f"create {READ}", CERTIFICATES, "podcertificaterequests")),
     ]
 
 
@@ -134,7 +150,8 @@ CLUSTER_ROLES: dict[str, list[Rule]] = {
         rule(READ, "", "events namespaces nodes pods"),
         rule(READ, "extensions", "deployments"),
     ],
-    "system:node": node_rules(),
+    "system:cluster-trust-bundle-discovery": [READ_TRUST_BUNDLES],
+    "system:node": [],  # `node_rules`, which depend on feature gates
     "system:node-problem-detector": [rule("get", "", "nodes"), rule("patch", "", "nodes/status"), EVENTS],
     "system:node-proxier": [
         rule("list watch", "", "endpoints services"),
@@ -278,6 +295,7 @@ BINDINGS: dict[str, list[tuple[str, str]]] = {
     "system:basic-user": [("Group", "system:authenticated")],
     "system:public-info-viewer": [("Group", "system:authenticated"), ("Group", "system:unauthenticated")],
     "system:service-account-issuer-discovery": [("Group", "system:serviceaccounts")],
+    "system:cluster-trust-bundle-discovery": [("Group", "system:serviceaccounts")],
     "system:node-proxier": [("User", "system:kube-proxy")],
     "system:kube-controller-manager": [("User", "system:kube-controller-manager")],
     "system:kube-dns": [("ServiceAccount", "kube-dns")],
@@ -358,7 +376,7 @@ def _subjects(subjects: list[tuple[str, str]], namespace: str) -> list[Object]:
 
 def cluster_roles() -> list[Object]:
     out = []
-    for name, rules in CLUSTER_ROLES.items():
+    for name, rules in _enabled(CLUSTER_ROLES | {"system:node": node_rules()}).items():
         prefix = "system:aggregate-to-"
         labels = {AGGREGATE + name[len(prefix) :]: "true"} if name.startswith(prefix) else None
         out.append(_object("ClusterRole", name, {"rules": [each.as_dict() for each in rules]}, labels=labels))
@@ -377,7 +395,7 @@ def cluster_roles() -> list[Object]:
 
 def cluster_role_bindings() -> list[Object]:
     out = []
-    for name, subjects in BINDINGS.items():
+    for name, subjects in _enabled(BINDINGS).items():
         out.append(_binding("ClusterRoleBinding", name, "ClusterRole", _subjects(subjects, "kube-system")))
     for name in enabled_roles():
         subject = [("ServiceAccount", name)]

@@ -32,6 +32,7 @@ from apiserver.kinds import (
     networking,
     networkpolicies,
     nodes,
+    podcertificates,
     policies,
     policy,
     quotas,
@@ -46,6 +47,7 @@ from apiserver.kinds import (
     storageclasses,
     storagedrivers,
     storagemigrations,
+    trustbundles,
     volumeclaims,
     volumes,
     webhooks,
@@ -86,6 +88,8 @@ _DECLARED = Scheme(
         scheduling,
         leases,
         certificates,
+        trustbundles,
+        podcertificates,
         webhooks,
         policies,
         mutatingpolicies,
@@ -108,8 +112,10 @@ def _with_unstored_versions(kind: Kind) -> Kind:
 
 SCHEME = Scheme(map(_with_unstored_versions, _DECLARED))
 GATES = {
+    "ClusterTrustBundle": "ClusterTrustBundle",
     "MutatingAdmissionPolicy": "MutatingAdmissionPolicy",
     "MutatingAdmissionPolicyBinding": "MutatingAdmissionPolicy",
+    "PodCertificateRequest": "PodCertificateRequest",
     "StorageVersionMigration": "StorageVersionMigrator",
 }
 """The kinds that are served only while a feature gate is on, with that gate."""

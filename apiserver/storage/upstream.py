@@ -29,7 +29,7 @@ _SAME_AS_V1: Final = {
         ValidatingWebhookConfiguration""",
     "apiregistration.k8s.io/v1beta1": "APIService",
     "batch/v1beta1": "CronJob",
-    "certificates.k8s.io/v1beta1": "CertificateSigningRequest",
+    "certificates.k8s.io/v1beta1": "CertificateSigningRequest ClusterTrustBundle PodCertificateRequest",
     "coordination.k8s.io/v1beta1": "Lease",
     "flowcontrol.apiserver.k8s.io/v1beta1": "FlowSchema PriorityLevelConfiguration",
     "flowcontrol.apiserver.k8s.io/v1beta2": "FlowSchema PriorityLevelConfiguration",

@@ -4,7 +4,7 @@ Two sources cannot write the same file.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from apimachinery import field, meta, selectors
 from apimachinery.errors import Cause
@@ -13,7 +13,7 @@ from apimachinery.kinds.pod.context import Spec
 from apimachinery.kinds.pod.volumefiles import validate_fields, validate_keys
 
 _KEY_TYPES = ("RSA3072", "RSA4096", "ECDSAP256", "ECDSAP384", "ECDSAP521", "ED25519")
-_SHORTEST_CERTIFICATE, _LONGEST_CERTIFICATE, _LONGEST_OF_KUBERNETES = 3600, 91 * 86400, 86400
+SHORTEST_CERTIFICATE, _LONGEST_CERTIFICATE, _LONGEST_OF_KUBERNETES = 3600, 91 * 86400, 86400
 _CERTIFICATE_FILES = ("credentialBundlePath", "keyPath", "certificateChainPath")
 
 
@@ -94,14 +94,13 @@ def _bundle_name(name: str, path: str) -> Iterator[Cause]:
 def _certificate(source: Spec, path: str, _: str) -> Iterator[Cause]:
     signer, key_type = source.get("signerName", ""), source.get("keyType", "")
     yield from checks.signer_name(f"{path}.signerName", signer)
+    yield from validate_user_annotations(source.get("userAnnotations") or {}, f"{path}.userAnnotations")
     if key_type not in _KEY_TYPES:
         yield field.not_supported(f"{path}.keyType", key_type, _KEY_TYPES)
     if (seconds := source.get("maxExpirationSeconds")) is not None:
-        here, domain = f"{path}.maxExpirationSeconds", "." + signer.partition("/")[0]
-        longest = _LONGEST_OF_KUBERNETES if domain.endswith(".kubernetes.io") else _LONGEST_CERTIFICATE
-        if seconds < _SHORTEST_CERTIFICATE:
-            detail = f"if provided, maxExpirationSeconds must be >= {_SHORTEST_CERTIFICATE}"
-            yield field.invalid(here, seconds, detail)
+        here, (shortest, longest) = f"{path}.maxExpirationSeconds", certificate_seconds(signer)
+        if seconds < shortest:
+            yield field.invalid(here, seconds, f"if provided, maxExpirationSeconds must be >= {shortest}")
         if seconds > longest:
             yield field.invalid(here, seconds, f"if provided, maxExpirationSeconds must be <= {longest}")
     files = [name for name in _CERTIFICATE_FILES if source.get(name)]
@@ -110,6 +109,25 @@ def _certificate(source: Spec, path: str, _: str) -> Iterator[Cause]:
     if not files:
         detail = "specify at least one of credentialBundlePath, keyPath, and certificateChainPath"
         yield field.required(path, detail)
+
+
+def certificate_seconds(signer: str) -> tuple[int, int]:
+    """The range of `maxExpirationSeconds`, which is smaller for the signers of Kubernetes itself."""
+    is_reserved = f".{signer.partition('/')[0]}".endswith(".kubernetes.io")
+    return SHORTEST_CERTIFICATE, _LONGEST_OF_KUBERNETES if is_reserved else _LONGEST_CERTIFICATE
+
+
+def validate_user_annotations(annotations: Mapping[str, str], path: str) -> Iterator[Cause]:
+    """Validate the annotations that a pod passes to its signer. Each key needs a domain."""
+    for key in map(str.lower, annotations):
+        if not key:
+            yield field.required(path)
+        elif meta.qualified_name(key):
+            yield from common.qualified(path, key)
+        elif "/" not in key:
+            yield field.invalid(path, key, 'must be a domain-prefixed key (such as "acme.io/foo")')
+    if sum(len(f"{key}{value}".encode()) for key, value in annotations.items()) > meta.ANNOTATIONS_LIMIT:
+        yield field.too_long(path, meta.ANNOTATIONS_LIMIT)
 
 
 _RULES = {

@@ -114,6 +114,7 @@ admin cluster-admin edit view system:aggregate-to-admin system:aggregate-to-edit
 system:auth-delegator system:basic-user
 system:certificates.k8s.io:certificatesigningrequests:nodeclient
 system:certificates.k8s.io:certificatesigningrequests:selfnodeclient
+system:cluster-trust-bundle-discovery
 system:certificates.k8s.io:kube-apiserver-client-approver
 system:certificates.k8s.io:kube-apiserver-client-kubelet-approver
 system:certificates.k8s.io:kubelet-serving-approver system:certificates.k8s.io:legacy-unknown-approver

@@ -47,6 +47,8 @@ horizontalpodautoscalers hpa HorizontalPodAutoscaler
 cronjobs cj CronJob
 jobs - Job
 certificatesigningrequests csr CertificateSigningRequest
+clustertrustbundles - ClusterTrustBundle
+podcertificaterequests - PodCertificateRequest
 leases - Lease
 endpointslices - EndpointSlice
 ingressclasses - IngressClass
