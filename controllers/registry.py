@@ -12,6 +12,8 @@ from controllers.attachdetach import AttachDetachController
 from controllers.autoscaling import HorizontalPodAutoscalerController
 from controllers.bootstraptokens import BootstrapSigner, TokenCleaner
 from controllers.certificates import CSRApprover, CSRCleaner, CSRSigner
+from controllers.certificates.podrequests import PodCertificateRequestCleaner
+from controllers.certificates.trustbundles import ServingTrustBundlePublisher
 from controllers.clusterroleaggregation import ClusterRoleAggregationController
 from controllers.cronjob import CronJobController
 from controllers.daemonset import DaemonSetController
@@ -93,6 +95,18 @@ CONTROLLERS: Sequence[Entry[Options]] = (
     Entry(CSRSigner, "csrsigning", CSRSigner, _signing),
     Entry(CSRApprover, "csrapproving", CSRApprover),
     Entry(CSRCleaner, "csrcleaner", CSRCleaner),
+    Entry(
+        PodCertificateRequestCleaner,
+        "podcertificaterequest-cleaner",
+        PodCertificateRequestCleaner,
+        gate="PodCertificateRequest",
+    ),
+    Entry(
+        ServingTrustBundlePublisher,
+        "kube-apiserver-serving-clustertrustbundle-publisher",
+        ServingTrustBundlePublisher,
+        gate="ClusterTrustBundle",
+    ),
     Entry(HorizontalPodAutoscalerController, "horizontalpodautoscaling", HorizontalPodAutoscalerController),
     Entry(EndpointsController, "endpoint", EndpointsController),
     Entry(EndpointSliceController, "endpointslice", EndpointSliceController),
@@ -126,19 +140,9 @@ REFUSED: Sequence[tuple[str, str, str]] = (
         "validatingadmissionpolicy-status",
         "the apiserver has the schemas, so it writes the status of policies itself",
     ),
-    (
-        "podcertificaterequest-cleaner-controller",
-        "podcertificaterequest-cleaner",
-        "PodCertificateRequests are not served",
-    ),
     ("node-route-controller", "route", "it is the cloud-controller-manager's"),
     ("service-lb-controller", "service", "it is the cloud-controller-manager's"),
     ("cloud-node-lifecycle-controller", "cloud-node-lifecycle", "it is the cloud-controller-manager's"),
-    (
-        "kube-apiserver-serving-clustertrustbundle-publisher-controller",
-        "kube-apiserver-serving-clustertrustbundle-publisher",
-        "ClusterTrustBundles are not served",
-    ),
 )
 
 

@@ -1,4 +1,4 @@
-"""CertificateSigningRequests: approve those of kubelets, sign approved ones, remove old ones."""
+"""The controllers of certificates.k8s.io: they approve, sign and remove requests, and publish bundles."""
 
 from controllers.certificates.controllers import CSRApprover, CSRCleaner, CSRSigner
 
