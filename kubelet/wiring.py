@@ -49,7 +49,10 @@ from kubelet.node.inhibitor import ShutdownManager
 from kubelet.node.machine import Machine, inspect, security_modules
 from kubelet.node.shutdown import NOT_READY
 from kubelet.node.status import allocatable
+from kubelet.objects import projectors
+from kubelet.objects.podcertificates import PodCertificates
 from kubelet.objects.source import TTL, Objects
+from kubelet.objects.trustbundles import TrustBundles
 from kubelet.objects.watched import Watched
 from kubelet.pods.environment import Sources
 from kubelet.pods.resources import cgroup_of_pods, cgroup_parent
@@ -174,6 +177,14 @@ class Parts(ABC):
     def _create_pod_parts(self) -> None:
         config = self.settings.config
         self.objects = self._make_objects()
+        self.pod_certificates = PodCertificates(
+            self.client,
+            self.clock,
+            self._tasks,
+            lambda: self.node.object,
+            self.recorder.event,
+            self._wake_pod,
+        )
         self.csi = self._make_csi()
         self.plugin_manager = self._make_plugin_manager(self.csi) if self.csi else None
         self.volume_reconciler = self._make_volume_reconciler(self.csi) if self.csi else None
@@ -424,6 +435,7 @@ class Parts(ABC):
             lambda: o.labels(self.node.object),
             self.volume_reconciler,
             selinux.file_context(),
+            projectors.enabled(TrustBundles(self.client, self._tasks, self._wake_pod), self.pod_certificates),
         )
 
     # -- the sync of a pod -----------------------------------------------------------------------------------

@@ -28,7 +28,9 @@ from kubelet.base.pluginmanager import SCAN, PluginManager
 from kubelet.config import flags as kubelet_flags
 from kubelet.config.settings import Settings
 from kubelet.node.machine import Machine
+from kubelet.objects import projectors
 from kubelet.objects.payload import CONTENT_KINDS, files
+from kubelet.objects.projectors import SourceKey
 from kubelet.runtime.logfiles import LogFiles
 from kubelet.simulated import hollow
 from kubelet.simulated.model import ModelKubelet
@@ -58,6 +60,19 @@ class Hardware:
     A disk can be attached only within its own zone.
     """
     attach_seconds: float = 2.0
+
+
+class _WithoutFiles:
+    """A projector whose sources are ready at once. A signer is a pod's program, so it does not run here."""
+
+    def follow(self, pod: Any, key: SourceKey, source: Any) -> None:
+        return
+
+    async def files(self, key: SourceKey, source: Any) -> Mapping[str, bytes]:
+        return {}
+
+    def forget_pod(self, uid: str) -> None:
+        return
 
 
 class _Volumes(VolumeManager):
@@ -138,6 +153,7 @@ class _Kubelet(ModelKubelet):
             self.downward_sources,
             lambda: o.labels(self.node.object),
             self.volume_reconciler,
+            projectors=projectors.enabled(_WithoutFiles(), _WithoutFiles()),
         )
 
     def _make_log_files(self) -> LogFiles:

@@ -48,17 +48,18 @@ class Needs:
 
 @dataclass(frozen=True, slots=True)
 class Material:
-    """The objects and tokens that were found for `Needs`."""
+    """The objects and tokens that were found for `Needs`, and the files from each source's `Projector`."""
 
     sources: Sources = field(default_factory=Sources)
     tokens: Mapping[TokenRequest, str] = field(default_factory=dict)
+    projected: Mapping[int, Mapping[str, bytes]] = field(default_factory=dict)  # by the source's position
 
 
 def token_request(source: Mapping[str, Any]) -> TokenRequest:
     return TokenRequest(source.get("audience", ""), int(source.get("expirationSeconds", 3600)))
 
 
-def _projections(volume: Object) -> list[tuple[str, Mapping[str, Any]]]:
+def projections(volume: Object) -> list[tuple[str, Mapping[str, Any]]]:
     """Every volume as a list of projections, so that all kinds have the same code."""
     if "projected" in volume:
         return [
@@ -74,11 +75,11 @@ def _projections(volume: Object) -> list[tuple[str, Mapping[str, Any]]]:
 
 def needs(volume: Object) -> Needs:
     """The objects and tokens that the volume refers to."""
-    projections = _projections(volume)
+    sources = projections(volume)
     return Needs(
-        frozenset(body["name"] for kind, body in projections if kind == "configMap"),
-        frozenset(body["name"] for kind, body in projections if kind == "secret"),
-        frozenset(token_request(body) for kind, body in projections if kind == "serviceAccountToken"),
+        frozenset(body["name"] for kind, body in sources if kind == "configMap"),
+        frozenset(body["name"] for kind, body in sources if kind == "secret"),
+        frozenset(token_request(body) for kind, body in sources if kind == "serviceAccountToken"),
     )
 
 
@@ -98,7 +99,9 @@ def files(pod: Object, volume: Object, material: Material) -> dict[str, File]:
     group = (pod["spec"].get("securityContext") or {}).get("fsGroup")
     mode = default_mode(volume)
     out: dict[str, File] = {}
-    for kind, body in _projections(volume):
+    owner = _common_user(pod["spec"])
+    credential_mode = 0o600 if group is not None or owner >= 0 else mode
+    for position, (kind, body) in enumerate(projections(volume)):
         if kind == "configMap":
             out.update(_from_object("configmap", body, material.sources.configmaps, mode, pod))
         elif kind == "secret":
@@ -106,9 +109,10 @@ def files(pod: Object, volume: Object, material: Material) -> dict[str, File]:
         elif kind == "downwardAPI":
             out.update(_downward(pod, body, material.sources, mode))
         elif kind == "serviceAccountToken":
-            token, owner = material.tokens[token_request(body)], _common_user(pod["spec"])
-            private = group is not None or owner >= 0
-            out[body["path"]] = File(token.encode(), 0o600 if private else mode, owner)
+            out[body["path"]] = File(material.tokens[token_request(body)].encode(), credential_mode, owner)
+        elif position in material.projected:
+            for path, content in material.projected[position].items():
+                out[path] = File(content, credential_mode, owner)
         else:
             raise VolumeError(f"projected volume source {kind!r} is not supported")
     for path in out:
@@ -122,7 +126,7 @@ def files(pod: Object, volume: Object, material: Material) -> dict[str, File]:
 def _common_user(spec: Object) -> int:
     """The user that all containers run as; -1 if they differ or the spec names none.
 
-    If there is one, token files belong to this user.
+    If there is one, tokens, certificates and trust bundles belong to this user.
     """
     of_pod = (spec.get("securityContext") or {}).get("runAsUser")
     users = {(each.get("securityContext") or {}).get("runAsUser", of_pod) for each in every_container(spec)}

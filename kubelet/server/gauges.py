@@ -63,6 +63,9 @@ def _of_pods(kubelet: Kubelet) -> Iterator[Sample]:
             {"static": "true" * static},
             count,
         )
+    for (signer, state), count in kubelet.pod_certificates.states().items():
+        labels = {"signer_name": signer, "state": state}
+        yield "kubelet_podcertificate_states", "podCertificate sources of projected volumes.", labels, count
     plugins = Counter(kubelet.volumes.plugins())
     missing = sum(len(used_volumes(pod["spec"])) for pod in pods) - plugins.total()
     for state, counts in (("actual", plugins), ("desired", plugins + Counter({"n/a": missing}))):

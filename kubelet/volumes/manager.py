@@ -12,7 +12,7 @@ import logging
 import os
 import threading
 import time
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -34,7 +34,9 @@ from kubelet.objects.payload import (
     WrongVolumeMode,
     files,
     needs,
+    projections,
 )
+from kubelet.objects.projectors import Projector, SourceKey
 from kubelet.objects.source import Objects
 from kubelet.pods.environment import Sources
 from kubelet.pods.resources import pod_limit, whole
@@ -119,8 +121,13 @@ class VolumeManager:
         labels: Callable[[], Mapping[str, str]] = dict,
         reconciler: Reconciler | None = None,
         file_context: str = "",
+        projectors: Mapping[str, Projector] | None = None,
     ) -> None:
-        """`file_context` is the machine's SELinux label for containers' files; "" without SELinux."""
+        """`file_context` is the machine's SELinux label for containers' files; "" without SELinux.
+
+        `projectors` has the projected sources as its keys, such as `podCertificate`.
+        """
+        self._projectors = projectors or {}
         self._reconciler = reconciler
         self._file_context = file_context
         self._labels = labels
@@ -183,11 +190,24 @@ class VolumeManager:
         if kind in (*IN_TREE, "csi"):
             return await self._persistent(pod, volume, claims.Backing(kind, volume[kind]), held, in_use)
         path = self._directory(pod, volume)
+        for projector, key, source in self._projected_sources(pod, volume):
+            projector.follow(pod, key, source)
         if not (in_use and await asyncio.to_thread(atomicwriter.is_written, path)):
             await held.change(self._maker(pod, volume, path))
             if kind in CONTENT_KINDS:
                 await self._write(pod, volume, held)
         return path, f"kubernetes.io/{OWN_DIRECTORIES[kind]}"
+
+    def _projected_sources(
+        self, pod: Pod, volume: Mapping[str, Any]
+    ) -> Iterator[tuple[Projector, SourceKey, Mapping[str, Any]]]:
+        for position, (kind, source) in enumerate(projections(volume) if "projected" in volume else ()):
+            if kind in self._projectors:
+                yield (
+                    self._projectors[kind],
+                    SourceKey(pod["metadata"]["uid"], volume["name"], position),
+                    source,
+                )
 
     def _directory(self, pod: Pod, volume: Mapping[str, Any]) -> Path:
         volumes = self.pod_dir(pod["metadata"]["uid"]) / "volumes"
@@ -207,7 +227,9 @@ class VolumeManager:
             whole(self._sources(pod).allocatable.get("memory") or 0),
         )
         size = min((limit for limit in limits if limit), default=0)
-        make = host.make_in_memory if kind == "emptyDir" else host.make_for_secrets
+        # Unlike a Secret, a pod's private key must not fall back to the disk.
+        needs_memory = kind == "emptyDir" or "podCertificate" in dict(projections(volume))
+        make = host.make_in_memory if needs_memory else host.make_for_secrets
         return lambda: make(path, size, group)
 
     async def _write(self, pod: Pod, volume: Mapping[str, Any], held: _Held) -> None:
@@ -272,7 +294,7 @@ class VolumeManager:
         ) -> dict[str, Mapping[str, Any] | None]:
             return {name: await get(namespace, name) for name in names}
 
-        facts = self._sources(pod)
+        facts, projected = self._sources(pod), self._projected_sources(pod, volume)
         return Material(
             Sources(
                 configmaps=await fetch(wanted.configmaps, self._objects.configmap),
@@ -282,6 +304,7 @@ class VolumeManager:
                 allocatable=facts.allocatable,
             ),
             {request: await self._objects.token(pod, request) for request in wanted.tokens},
+            {key.position: await each.files(key, source) for each, key, source in projected},
         )
 
     def devices(self, uid: str) -> set[str]:
@@ -324,6 +347,8 @@ class VolumeManager:
 
     async def tear_down(self, uid: str) -> None:
         """Unmount and delete the volumes of a pod that has terminated. Idempotent. Raises OSError."""
+        for projector in self._projectors.values():
+            projector.forget_pod(uid)
         if uid in self._held:
             await asyncio.to_thread(self._held[uid].close)
             self._held.pop(uid, None)
