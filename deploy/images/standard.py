@@ -34,8 +34,8 @@ BUSYBOX_REFERENCES = (
     "docker.io/library/busybox:latest",
     f"docker.io/library/busybox:{substitutes.BUSYBOX_TAG}",
 )
-# `controllers` is for local volumes and Ingresses, and `hardway/webui` for the web page. They use the same
-# image, because a second one would cost every worker a second import.
+# `controllers` is for local volumes, Ingresses and the pod signer, and `hardway/webui` for the web page.
+# They use the same image, because a second one would cost every worker a second import.
 DNS_PACKAGES = (
     *("apimachinery", "clusterdns", "componentbase", "controllers", "kubeclient", "pki"),
     *("hardway/webui", "hardway/why", "deploy/__init__.py", "deploy/advice.py"),
@@ -46,6 +46,7 @@ DNS_MODULES = (
     "clusterdns.coredns",
     "controllers.ingress.app",
     "controllers.localpath.app",
+    "controllers.podsigner.app",
     "hardway.webui.app",
 )
 DNS_LAZY_IMPORTS = ("pki.kubeconfig", "pki.selfsigned", "re2")
