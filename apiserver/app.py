@@ -134,8 +134,7 @@ class Server:
         file = self.values.encryption_provider_config
         transformers = await asyncio.to_thread(encryptionconfig.load, file)
         self.store.use_encryption(key_transformer(transformers))
-        if self.cacher.count_unreadable():  # the new file may have their key
-            self.cacher.list_again()
+        await self.cacher.follow_new_keys()
 
     def _registry(self) -> Registry:
         services = ServiceAllocator(

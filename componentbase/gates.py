@@ -186,7 +186,7 @@ MutablePodResourcesForSuspendedJobs switch since=36
 MutablePVNodeAffinity optional
 MutableSchedulingDirectivesForSuspendedJobs switch since=36
 MutatingAdmissionPolicy switch since=36
-NativeHistograms switch since=37
+NativeHistograms absent since=37: `/metrics` serves only the text format, which has classic histograms
 NFTablesNetlink inner since=37
 NFTablesProxyMode on
 NodeControllerLeaseCircuitBreaker switch since=37
@@ -298,7 +298,7 @@ WatchCacheInitializationPostStartHook inner since=36
 WatchList switch
 WatchListClient inner since=35
 WatchListCompression switch since=37
-WebhookRoundTripLoadBalancing switch since=37
+WebhookRoundTripLoadBalancing on since=37
 WindowsCPUAndMemoryAffinity inner
 WindowsGracefulNodeShutdown inner
 WindowsHostNetwork inner

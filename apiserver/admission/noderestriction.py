@@ -139,9 +139,7 @@ class NodeRestriction(Plugin):
         wanted = Attributes(call.user, AUDIENCE_VERB, "", audience, call.namespace, call.name, version="v1")
         if not self.context.authorizer.allows(wanted):
             raise forbid(
-                call,
-                f'audience "{audience}" not found in pod spec volume, '
-                f"{call.user.name} is not authorized to request tokens for this audience",
+                call, f'{call.user.name} is not authorized to request tokens for audience "{audience}"'
             )
 
 

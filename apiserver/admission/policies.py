@@ -33,6 +33,7 @@ CODES = {"Unauthorized": 401, "Forbidden": 403, "RequestEntityTooLarge": 413, "I
 AUDIT_KEY = "validation.policy.admission.k8s.io/validation_failure"
 LONGEST_MESSAGE = 5 << 10  # bytes from a messageExpression
 LONGEST_ANNOTATION = 10 << 10
+MOST_RECORDED_FAILURES = 50
 
 
 class Failure(NamedTuple):
@@ -205,4 +206,4 @@ def _record(call: Call, policy: str, binding: str, actions: Any, failures: list[
         }
         for failure in failures
     ]
-    call.annotations[AUDIT_KEY] = orjson.dumps(recorded).decode()
+    call.annotations[AUDIT_KEY] = orjson.dumps(recorded[:MOST_RECORDED_FAILURES]).decode()

@@ -12,9 +12,7 @@ from apiserver.registry.webhookresponses import Unusable, decode
 GroupVersion = tuple[str, str]
 
 AGGREGATED = "as=APIGroupDiscoveryList"
-ACCEPT_AGGREGATED = ",".join(
-    f"application/json;g=apidiscovery.k8s.io;v={version};{AGGREGATED}" for version in ("v2", "v2beta1")
-)
+ACCEPT_AGGREGATED = f"application/json;g=apidiscovery.k8s.io;v=v2;{AGGREGATED}"
 
 _KIND = {"group": "string", "version": "string", "kind": "string"}
 _SUBRESOURCE: Schema = {

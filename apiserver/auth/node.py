@@ -179,8 +179,10 @@ def _lease(node: str, wanted: Attributes) -> Result:
 
 
 def _csi_node(node: str, wanted: Attributes) -> Result:
-    if wanted.verb not in ON_ONE_OBJECT:
-        return _no("can only get, create, update, patch, or delete a CSINode")
+    if wanted.subresource == "status":
+        return _no("CSINode status access requires CSIVolumeHealth feature")
     if wanted.subresource:
         return _no("cannot authorize CSINode subresources")
+    if wanted.verb not in ON_ONE_OBJECT:
+        return _no("can only get, create, update, patch, or delete a CSINode")
     return ALLOWED if wanted.verb == "create" or wanted.name == node else _no(OTHER_NAME.format("CSINode"))

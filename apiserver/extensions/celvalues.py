@@ -62,9 +62,7 @@ def _list_converter(schema: Schema) -> Convert | None:
             return _NO_LIST
         items = _converted(value, convert_item)
         if list_type == "set":
-            # Kubernetes panics when it compares a set of lists, objects or bytes. We compare it.
-            panics = member.get("type") in ("array", "object") or member.get("format") == "byte"
-            return values.SetList(items, None if panics else value)
+            return values.SetList(items)
         if list_type == "map":
             return values.MapList(items, keys)
         if member.get("nullable"):

@@ -17,6 +17,7 @@ from componentbase.cel.types import Type
 
 REQUEST = 3 * 1024 * 1024  # the maximum size of a request in bytes
 _TEXT, _TIMES = 2, 32  # the length of the shortest string in JSON, and of the longest timestamp or duration
+_NAME_LENGTHS = {"name": 253, "generateName": 252}
 _ESCAPES = (("__", "__underscores__"), (".", "__dot__"), ("-", "__dash__"), ("/", "__slash__"))
 _ESCAPABLE = re.compile(r"[A-Za-z_][A-Za-z0-9_./-]*", re.ASCII)
 
@@ -140,13 +141,20 @@ def _object(schema: Schema, name: str, *, is_root: bool) -> Declared:
 def with_envelope(properties: Mapping[str, Schema]) -> Mapping[str, Schema]:
     """The properties of a resource, with apiVersion, kind and metadata.
 
-    Only the metadata's names are visible.
+    Only the metadata's names are visible, unless the schema declares all of these itself.
     """
     text: Schema = {"type": "string"}
-    metadata: Schema = {"type": "object", "properties": {"name": text, "generateName": text}}
-    given = properties.get("metadata") or {}
-    if {"name", "generateName"} <= set(given.get("properties") or ()):
-        metadata = given
+    metadata = properties.get("metadata") or {}
+    given = metadata.get("properties") or {}
+    has_type_fields = all(
+        (properties.get(name) or {}).get("type") == "string" for name in ("kind", "apiVersion")
+    )
+    if not (has_type_fields and given.keys() >= _NAME_LENGTHS.keys()):
+        names = {
+            name: {**text, "maxLength": min(_limit(given.get(name) or {}, "maxLength", most), most)}
+            for name, most in _NAME_LENGTHS.items()
+        }
+        metadata = {"type": "object", "properties": names}
     return {**properties, "apiVersion": text, "kind": text, "metadata": metadata}
 
 

@@ -332,9 +332,9 @@ def _bundle(new: Object, old: Object) -> Iterator[Cause]:
 
 
 def _warnings(crd: Object, old: Object | None) -> Iterable[str]:
-    """Warn about new formats that the server does not know, and about versions that only we serve."""
-    before = set() if old is None else set(_odd_formats(old))
-    yield from (f'unrecognized format "{name}"' for name in _odd_formats(crd) if name not in before)
+    """Warn about new parts of schemas that lack their effect, and about versions that only we serve."""
+    before = set() if old is None else set(_schema_warnings(old))
+    yield from (text for text in _schema_warnings(crd) if text not in before)
     group = spec_of(crd).get("group")
     built_in_versions = {version for its_group, version, _ in table.load().by_kind if its_group == group}
     for version in spec_of(crd).get("versions") or ():
@@ -344,14 +344,21 @@ def _warnings(crd: Object, old: Object | None) -> Iterable[str]:
             yield f"{group}/{name} is built in: Hardway serves custom resources there, Kubernetes does not"
 
 
-def _odd_formats(crd: Object) -> list[str]:
-    found: dict[str, None] = {}
+def _schema_warnings(crd: Object) -> list[str]:
+    formats: dict[str, None] = {}
+    sets: set[str] = set()
     for version in spec_of(crd).get("versions") or ():
         for schema in structural.subschemas(_schema_of(version) or {}):
             name = schema.get("format")
             if name and not format_of(schema):
-                found[name] = None
-    return list(found)
+                formats[f'unrecognized format "{name}"'] = None
+            item_type = o.dig(schema, "items", "type")
+            if schema.get("x-kubernetes-list-type") == "set" and item_type in ("array", "object"):
+                sets.add(
+                    f'x-kubernetes-list-type: set for items of type "{item_type}" '
+                    "is not supported by server-side apply or CEL validation rules"
+                )
+    return [*formats, *sorted(sets)]
 
 
 def _validate_status(new: Object, _old: Object) -> Iterator[Cause]:
@@ -360,6 +367,27 @@ def _validate_status(new: Object, _old: Object) -> Iterator[Cause]:
     yield from (cause for cause in causes if cause.reason != "FieldValueRequired")
 
 
+def _served_versions(crd: Object) -> str:
+    served = (version for version in spec_of(crd).get("versions") or () if version.get("served"))
+    return ",".join(sorted(each["name"] + ("(storage)" if each.get("storage") else "") for each in served))
+
+
+def _is_established(crd: Object) -> bool:
+    return (o.condition(crd, conditions.ESTABLISHED) or {}).get("status") == "True"
+
+
+_COLUMNS = (
+    common.NAME,
+    common.column("Scope", common.text("spec", "scope")),
+    common.column("Versions", _served_versions),
+    CREATED_AT,
+    common.column("Group", common.text("spec", "group"), wide=True),
+    common.column("Kind", common.text("spec", "names", "kind"), wide=True),
+    common.column(
+        "ShortNames", lambda crd: ",".join(o.dig(crd, "spec", "names", "shortNames") or ()), wide=True
+    ),
+    common.column("Established", _is_established, "boolean", wide=True),
+)
 KINDS = (
     Kind(
         group="apiextensions.k8s.io",
@@ -371,7 +399,7 @@ KINDS = (
         short_names=("crd", "crds"),
         categories=("api-extensions",),
         subresources=("status",),
-        columns=(common.NAME, CREATED_AT),
+        columns=_COLUMNS,
         strategy=Strategy(
             default=_default,
             prepare_create=_prepare_create,

@@ -63,7 +63,12 @@ def parse(body: bytes, header: str, kind: Kind, strictness: str = "Ignore") -> P
         raise errors.unsupported_media_type(
             f'"{media}" is not supported for patch, supported types: {listed}'
         )
-    document, found = codec.parse_json(body, find_duplicates=strictness != "Ignore")
+    try:
+        document, found = codec.parse_json(body, find_duplicates=strictness != "Ignore")
+    except errors.StatusError as error:
+        raise errors.bad_request(
+            f"invalid JSON patch: {error.message.partition('; ')[2] or error.message}"
+        ) from None
     duplicates = tuple(map(str, found))  # without their places, which are not those of the patched object
     if media == JSON_PATCH:
         problems = codec.in_order(found, _unknown_members(document))
@@ -99,10 +104,10 @@ def parse_apply(body: bytes, strictness: str, warnings: list[str]) -> Object:
     """
     document, duplicates = codec.parse_yaml_or_json(body, find_duplicates=strictness != "Ignore")
     if not isinstance(document, dict):
-        raise errors.bad_request("error decoding YAML: an applied configuration is an object")
+        raise errors.bad_request("error decoding patch: an applied configuration is an object")
     if duplicates and strictness == "Strict":
         faults = "\n  ".join(["error converting YAML to JSON: yaml: unmarshal errors:", *duplicates])
-        raise errors.bad_request(f"error strict decoding YAML: {faults}")
+        raise errors.bad_request(f"error strict decoding patch: {faults}")
     if strictness == "Warn":
         warnings += duplicates
     return document

@@ -23,6 +23,7 @@ def log_request(request: Request, seconds: float) -> None:
         "URI": uri_of(request),
         "latency": format_duration(round(seconds, 6)),
         "userAgent": request.headers.get("user-agent", ""),
+        "contentType": request.headers.get("content-type", ""),
         "audit-ID": request.audit_id,
         "srcIP": f"{host}:{port}",
     }

@@ -248,6 +248,20 @@ class Cacher:
         if self._interruption is not None and not self._interruption.expired():
             self._interruption.reschedule(0)
 
+    async def follow_new_keys(self) -> None:
+        """List again if changed encryption keys can read more of the stored values than before, or fewer."""
+        with contextlib.suppress(StorageError):  # then the new list finds out
+            if not self.count_unreadable() and not await self._has_undecryptable_value():
+                return
+        self.list_again()
+
+    async def _has_undecryptable_value(self) -> bool:
+        async with contextlib.aclosing(read_pages(self._store, PREFIX, PAGE)) as pages:
+            async for page in pages:
+                if any(item.fault for item in page.items):
+                    return True
+        return False
+
     async def _replace_all_caches(self) -> None:
         """List all objects at one revision, and make them the content of the caches."""
         while True:

@@ -338,8 +338,6 @@ def _product(estimate: _Estimate, node: Call) -> Found:
 
 
 def _searched(estimate: _Estimate, node: Call) -> Found:
-    if node.target is None:  # the function form `matches(text, pattern)` costs as much as any call
-        return 1, None
     held, pattern = (estimate.size(one) for one in node.everything()[:2])
     cost = scaled(_bounded(held.most + 1), TEXT_STEP) * scaled(pattern.most, PATTERN_STEP)
     return _bounded(cost), None if node.function == "matches" else Size(0, held.most)

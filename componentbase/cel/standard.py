@@ -122,7 +122,7 @@ def _conversions() -> Iterator[Overload]:
         (BOOL, _to_bool, (BOOL, STRING)),
         (BYTES, lambda value: value.encode() if isinstance(value, str) else value, (BYTES, STRING)),
         (DOUBLE, _to_double, (DOUBLE, INT, STRING, UINT)),
-        (DURATION, _to_duration, (DURATION, INT, STRING)),
+        (DURATION, _to_duration, (DURATION, STRING)),
         (INT, _to_int, (INT, DOUBLE, DURATION, STRING, TIMESTAMP, UINT)),
         (STRING, to_text, (STRING, BOOL, BYTES, DOUBLE, DURATION, INT, TIMESTAMP, UINT)),
         (TIMESTAMP, _to_timestamp, (TIMESTAMP, INT, STRING)),
@@ -158,10 +158,13 @@ def _texts() -> Iterator[Overload]:
     def product(given: tuple[Any, ...]) -> int:
         return step(len(given[0])) * step(len(given[1]))
 
+    def affix(given: tuple[Any, ...]) -> int:
+        return step(len(given[1]))
+
     table: tuple[tuple[str, Callable[[str, str], bool], Price], ...] = (
         ("contains", lambda text, part: part in text, product),
-        ("startsWith", str.startswith, _through),
-        ("endsWith", str.endswith, _through),
+        ("startsWith", str.startswith, affix),
+        ("endsWith", str.endswith, affix),
         ("matches", matches, pattern_cost),
     )
     for name, run, price in table:
@@ -178,6 +181,8 @@ def _zone(name: str) -> datetime.tzinfo:
     try:
         if not colon:
             return zoneinfo.ZoneInfo(name)
+        if not 0 <= int(minutes) < 60:
+            raise Failed(f"timezone offset minutes out of range [0, 59]: {name}")
         offset = int(hours) * 60 + (-int(minutes) if hours.startswith("-") else int(minutes))
         return datetime.timezone(datetime.timedelta(minutes=offset))
     except ValueError, OverflowError, OSError, zoneinfo.ZoneInfoNotFoundError:

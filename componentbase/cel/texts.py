@@ -31,17 +31,17 @@ def _char_at(text: str, at: int) -> str:
 
 
 def _index_of(text: str, part: str, start: int = 0) -> int:
-    if start < 0 or start > len(text):
+    if start < 0:
         return int(_outside(start))
-    return text.find(part, start)
+    return text.find(part, start) if part else min(start, len(text))
 
 
 def _last_index_of(text: str, part: str, last: int | None = None) -> int:
     if last is None:
         return text.rfind(part)
-    if last < 0 or last > len(text):
+    if last < 0:
         return int(_outside(last))
-    return text.rfind(part, 0, last + len(part))
+    return -1 if part and last >= len(text) else text.rfind(part, 0, last + len(part))
 
 
 def _substring(text: str, start: int, end: int | None = None) -> str:

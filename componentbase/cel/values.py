@@ -80,24 +80,18 @@ def readable(value: Any) -> Any:
 
 
 class SetList(list[Any]):
-    """A list with the type `set`: the order of its items does not matter.
-
-    Kubernetes looks for a converted item among the `written` ones. So it finds no date, no null, and no 1.0
-    for a 1.
-    """
-
-    def __init__(self, items: Iterable[Any], written: Sequence[Any] | None = None) -> None:
-        super().__init__(items)
-        self._written = written
+    """A list with the type `set`: the order of its items does not matter."""
 
     def lacking(self, items: list[Any]) -> list[Any]:
         """The items that this set does not have, each once."""
-        known = _distinct(item for item in self._written or self if item is not None)
+        known = _distinct(self)
         return [item for key, item in _distinct(items).items() if key not in known]
 
 
-def _distinct(items: Iterable[Any]) -> dict[Any, Any]:
-    """The items by their keys in a set, in the order of their first appearance."""
+def _distinct(items: Sequence[Any]) -> dict[Any, Any]:
+    """The items by their keys in a set, in the order of their first appearance. Raises Failed."""
+    if any(isinstance(item, (list, dict)) for item in items):
+        raise Failed("listSet operations are only supported on lists of scalar values")
     return {(type(item) is float, identity(item)): item for item in items}
 
 

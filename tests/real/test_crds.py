@@ -12,6 +12,7 @@ import yaml
 from apimachinery.objects import Object
 from tests.real.crds import cases, compare
 from tests.real.crds.examples import EXAMPLES
+from tests.support.needs import version_of
 from tests.support.seeds import sample
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("etcd", "kube-apiserver")]
@@ -36,11 +37,13 @@ def check(servers: compare.Servers, named_cases: dict[Any, Object], known: dict[
         }
         for difference in differences
     }
-    assert found == known
+    assert found == (known if servers.is_real_older else {})
 
 
 def test_the_examples(servers: compare.Servers) -> None:
-    check(servers, {name: example.case for name, example in EXAMPLES.items()}, KNOWN["examples"])
+    _, minor = version_of("kube-apiserver")
+    chosen = {name: example.case for name, example in EXAMPLES.items() if example.since <= minor}
+    check(servers, chosen, KNOWN["examples"])
 
 
 def test_generated_schemas(servers: compare.Servers) -> None:

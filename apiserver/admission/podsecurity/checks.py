@@ -126,6 +126,7 @@ SYSCTLS_29 = [
     *("net.ipv4.tcp_keepalive_intvl", "net.ipv4.tcp_keepalive_probes"),
 ]
 SYSCTLS_32 = [*SYSCTLS_29, "net.ipv4.tcp_rmem", "net.ipv4.tcp_wmem"]
+SYSCTLS_37 = [*SYSCTLS_32, "net.ipv4.tcp_slow_start_after_idle", "net.ipv4.tcp_notsent_lowat"]
 SELINUX = ("", "container_t", "container_init_t", "container_kvm_t")
 
 
@@ -365,6 +366,7 @@ CHECKS: tuple[Check, ...] = (
     Check("sysctls", BASELINE, 27, "forbidden sysctls", _sysctls(SYSCTLS_27)),
     Check("sysctls", BASELINE, 29, "forbidden sysctls", _sysctls(SYSCTLS_29)),
     Check("sysctls", BASELINE, 32, "forbidden sysctls", _sysctls(SYSCTLS_32)),
+    Check("sysctls", BASELINE, 37, "forbidden sysctls", _sysctls(SYSCTLS_37)),
     Check("windowsHostProcess", BASELINE, 0, "hostProcess", _host_process),
     Check(
         "allowPrivilegeEscalation",

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from apiserver.admission.podsecurity.policy import LATEST, NEWEST, PRIVILEGED, Standard
+from apiserver.admission.podsecurity.policy import LATEST, PRIVILEGED, Standard
 from apiserver.registry.call import Call
-from componentbase import metrics, series
+from componentbase import metrics, series, version
 
 _REQUEST = ("request_operation", "resource", "subresource")
 EVALUATIONS = series.Counter(
@@ -48,4 +48,4 @@ def _version_label(standard: Standard) -> str:
     if standard.version == LATEST or standard.level == PRIVILEGED:
         return LATEST
     minor = int(standard.version.removeprefix("v1."))
-    return "future" if minor > NEWEST else standard.version
+    return "future" if minor > version.MINOR else standard.version

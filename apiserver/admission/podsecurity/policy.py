@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from apimachinery import field
 from apimachinery.errors import Cause
 from apiserver.admission.podsecurity.checks import BASELINE, CHECKS, RESTRICTED, Check
+from componentbase import features
 
 Object = Mapping[str, Any]
 
@@ -17,7 +18,6 @@ PREFIX = "pod-security.kubernetes.io/"
 PRIVILEGED, LATEST = "privileged", "latest"
 LEVELS = (PRIVILEGED, BASELINE, RESTRICTED)  # each is stricter than the one before
 MODES = ("enforce", "audit", "warn")
-NEWEST = 36
 _VERSION = re.compile(r"v1\.(0|[1-9]\d*)")
 
 
@@ -95,13 +95,18 @@ def policy_of(labels: Mapping[str, str], defaults: Defaults = NO_DEFAULTS) -> Po
     return Policy(enforce, found["audit"], warn, tuple(wrong))
 
 
-@lru_cache(64)
 def checks_of(standard: Standard) -> tuple[Check, ...]:
+    """A server that emulates an older version knows no standard of a later one."""
+    return _checks_up_to(standard, features.emulated_minor())
+
+
+@lru_cache(64)
+def _checks_up_to(standard: Standard, newest: int) -> tuple[Check, ...]:
     """The checks of a standard, by id: first those of the baseline, then those of `restricted`."""
     if standard.level == PRIVILEGED:
         return ()
     match = _VERSION.fullmatch(standard.version)
-    minor = min(int(match[1]), NEWEST) if match else NEWEST
+    minor = min(int(match[1]), newest) if match else newest
     chosen: dict[str, Check] = {}
     for check in CHECKS:
         if check.since <= minor and (check.level == BASELINE or standard.level == RESTRICTED):

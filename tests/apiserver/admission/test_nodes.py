@@ -70,7 +70,7 @@ def labelled(*keys: str) -> Object:
         (call("pods/status", OTHER, OTHER), "can only update pod status"),
         (call("pods/status", labelled("a"), OWN), "cannot update labels"),
         *((token(each), "") for each in ("projected", "inline", "claimed", "granted")),
-        (token(), 'audience "" not found'),
+        (token(), 'for audience ""'),
         (token("projected", "inline"), "0 or 1 audiences"),
         *((token(**{field: ""}), "not bound to a pod") for field in ("kind", "apiVersion", "name")),
         (token(uid=""), "without a uid"),
@@ -103,7 +103,7 @@ def test_a_node_needs_a_name() -> None:
 @pytest.mark.parametrize(
     ("gate", "made", "refusal"),
     [
-        ("ServiceAccountNodeAudienceRestriction=false", token("unused"), "not found in pod spec"),
+        ("ServiceAccountNodeAudienceRestriction=false", token("unused"), "not authorized to request"),
         (
             "AllowInsecureKubeletCertificateSigningRequests=true",
             call("certificatesigningrequests", spec(signerName="kubernetes.io/kubelet-serving")),

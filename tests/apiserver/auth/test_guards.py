@@ -262,12 +262,12 @@ def test_a_node_gets_tokens_only_for_the_audiences_of_its_pod(
 
         for audiences in ((), ("vault",), ("inline",), ("claimed",), ("p-own",)):
             assert await request_token(pods[0], *audiences) == "issued"
-        assert 'audience "unused" not found in pod spec volume' in await request_token(pods[1], "unused")
+        assert 'to request tokens for audience "unused"' in await request_token(pods[1], "unused")
         assert 'persistentvolumeclaim "absent" not found' in await request_token(pods[0], "unused")
         assert "0 or 1 audiences" in await request_token(pods[0], "vault", "inline")
         await grant(api, "system:node:n1", rule("", granted, "request-serviceaccounts-token-audience"))
         assert await request_token(pods[1], granted) == "issued"
-        assert f'audience "{other}" not found' in await request_token(pods[1], other)
+        assert f'for audience "{other}"' in await request_token(pods[1], other)
 
     run(test, *signing(tmp_path))
 

@@ -39,6 +39,7 @@ size('öl') == 2 && size(bytes('öl')) == 3 && 'öl'.size() == 2
 'a,b'.split(',') == ['a', 'b'] && 'a,b,c'.split(',', 2) == ['a', 'b,c'] && ['a', 'b'].join('-') == 'a-b'
 'Abc'.lowerAscii() == 'abc' && ' a '.trim() == 'a' && 'abc'.substring(1, 2) == 'b' && 'abc'.charAt(1) == 'b'
 'abab'.replace('a', 'c', 1) == 'cbab' && 'abab'.indexOf('b', 2) == 3 && 'abab'.lastIndexOf('a') == 2
+'ab'.indexOf('b', 3) == -1 && 'ab'.indexOf('', 3) == 2 && 'ab'.lastIndexOf('b', 2) == -1
 '%s is %d, %.2f, %x'.format(['a', 5, 1.234, 255]) == 'a is 5, 1.23, ff'
 'a12b3'.find('[0-9]+') == '12' && 'a12b3'.findAll('[0-9]+') == ['12', '3']
 'a12b3'.findAll('[0-9]+', 1) == ['12'] && 'aaa'.matches('^a+$') && !'ab'.matches('^a+$')

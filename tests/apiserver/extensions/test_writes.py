@@ -32,7 +32,7 @@ def responses() -> dict[str, list[Object]]:
 
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_example(name: str, responses: dict[str, list[Object]]) -> None:
-    case, code, expected = EXAMPLES[name]
+    case, code, expected, _ = EXAMPLES[name]
     *earlier, last = map(comparable, responses[name])
     assert [response["code"] < 300 for response in earlier] == [True] * len(case["steps"]), responses[name]
     assert last["code"] == code, last
@@ -50,7 +50,7 @@ def test_a_bug_of_ours_is_a_logged_500(
         raise bug("planted")
 
     async def play(api: Harness) -> None:
-        case, code, _ = example(INT | rule("self > 0"), create(1), 500, {})
+        case, code, *_ = example(INT | rule("self > 0"), create(1), 500, {})
         assert (await cases.play(api.client, case))[-1]["code"] == code
 
     monkeypatch.setattr(values, "compare", compare)

@@ -63,7 +63,7 @@ def test_apply_reads_yaml() -> None:
         for faulty, line in ((twice, 6), (b'{"data": {"k": "1",\n"k": "2"}}', 2)):
             refused = await api.fails(400, "BadRequest", "PATCH", strict, faulty, headers=APPLY)
             assert refused["message"] == (
-                "error strict decoding YAML: error converting YAML to JSON: yaml: unmarshal errors:\n"
+                "error strict decoding patch: error converting YAML to JSON: yaml: unmarshal errors:\n"
                 f'  line {line}: key "k" already set in map'
             )
         await api.fails(

@@ -206,7 +206,7 @@ def test_an_etcd_without_space_is_named_and_the_server_stays_ready() -> None:
     run(test)
 
 
-def test_a_key_is_put_back_without_a_restart(tmp_path: Path) -> None:
+def test_a_key_is_put_back_and_removed_without_a_restart(tmp_path: Path) -> None:
     file = tmp_path / "encryption.yaml"
     flags = (f"--encryption-provider-config={file}", "--encryption-provider-config-automatic-reload")
 
@@ -226,6 +226,13 @@ def test_a_key_is_put_back_without_a_restart(tmp_path: Path) -> None:
                 await apply_changes(api)
                 await api.ok("POST", SECRETS, {"metadata": {"name": "new"}})
                 await api.ok("GET", f"{SECRETS}/new")
+                listed.clear()
+                store_with(client, file, "newest")
+                await apply_changes(api)
+                await listed.wait()
+                await api.fails(500, "InternalError", "GET", OLD)
+                await api.ok("DELETE", OLD, UNSAFE)
+                assert len((await api.ok("GET", SECRETS))["items"]) == 1
             (stored,) = (await client.range(f"{PREFIX}secrets/default/new".encode())).kvs
             assert stored.value.startswith(b"k8s:enc:aescbc:v1:newest:")
 

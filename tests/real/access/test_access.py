@@ -1,7 +1,7 @@
 """Our apiserver and the real one decide the same on generated requests.
 
-Code, message, warnings and Pod Security's audit annotations count. The real one is version 1.34 and ours is
-1.36, so `newer.yaml` lists what changed since, with our results.
+Code, message, warnings and Pod Security's audit annotations count. For the packaged real one (1.34),
+`newer.yaml` lists what changed since, with our results. One of our own version must not differ at all.
 """
 
 from __future__ import annotations
@@ -16,16 +16,18 @@ import pytest
 import yaml
 
 from apimachinery.objects import Object
+from componentbase import version
 from tests.real import servers
 from tests.real.access import nodes, podsecurity, rbac
 from tests.real.access.client import AUDIT_POLICY, Client
+from tests.support.needs import version_of
 
 pytestmark = [pytest.mark.minutes(2), pytest.mark.needs("kube-apiserver")]
 
 Scenario = Callable[[Client], None]
 Pair = tuple[Client, Client]  # for the real server and for ours
 
-GATES = "--feature-gates=ImageVolume=true,DRAExtendedResource=true"  # off in 1.34, on in 1.36
+GATES = "--feature-gates=ImageVolume=true,DRAExtendedResource=true"  # off in 1.34, and on since
 NEWER = yaml.safe_load(Path(__file__).with_name("newer.yaml").read_text())
 # Parts of the real server's messages that show its insides, and what ours has in their place.
 GO_DETAILS = (
@@ -85,7 +87,7 @@ def compare(pair: Pair, scenario: Scenario) -> None:
         for pattern, replacement in GO_DETAILS if "message" in result else ():
             result["message"] = pattern.sub(replacement, result["message"])
     differing = [case for case in {**real, **ours} if real.get(case) != ours.get(case)]
-    changes = NEWER.get(scenario.__name__, {})
+    changes = NEWER.get(scenario.__name__, {}) if version_of("kube-apiserver") < (1, version.MINOR) else {}
     listed = {case: result for cases in changes.values() for case, result in cases.items()}
     unexplained = [case for case in differing if case not in listed]
     report = [f"{case}\n  real: {real.get(case)}\n  ours: {ours.get(case)}" for case in unexplained[:10]]

@@ -11,10 +11,12 @@ from pathlib import Path
 import httpx
 
 from apimachinery.objects import Object
+from componentbase import version
 from kubeclient import transport
 from tests.real import servers
 from tests.real.crds import cases, versions
 from tests.real.crds.responses import comparable
+from tests.support.needs import version_of
 
 # The real server delays each create by 2 s while a CRD is new, so many cases wait side by side.
 AT_ONCE = 50
@@ -32,7 +34,9 @@ class Difference:
     explanation: str = ""  # see versions.py
 
 
-def first_difference(case: Object, ours: list[Object], real: list[Object]) -> Difference | None:
+def first_difference(
+    case: Object, ours: list[Object], real: list[Object], *, is_real_older: bool
+) -> Difference | None:
     """The first difference without an explanation, or else the last one with one.
 
     After an explained difference the comparison goes on, as long as both servers have stored the same.
@@ -42,13 +46,15 @@ def first_difference(case: Object, ours: list[Object], real: list[Object]) -> Di
     for step, (our_response, real_response) in enumerate(zip(ours, real, strict=False)):
         our_parts = comparable(our_response)
         real_parts = comparable(real_response)
-        for name in real_parts.keys() & {"causes", "warnings"}:
-            real_parts[name] = versions.with_values_of_rules(real_parts[name], our_parts.get(name, []))
+        if is_real_older:
+            real_parts = versions.with_newer_texts(real_parts, our_parts)
         if our_parts == real_parts:
             continue
         only_ours = {name: part for name, part in our_parts.items() if (name, part) not in real_parts.items()}
         only_real = {name: part for name, part in real_parts.items() if (name, part) not in our_parts.items()}
-        explanation = versions.explanation(requests[: step + 1], our_parts, real_parts)
+        explanation = (
+            versions.explanation(requests[: step + 1], our_parts, real_parts) if is_real_older else ""
+        )
         difference = Difference(case, step, only_ours, only_real, explanation)
         both_refused = "causes" in our_parts and "causes" in real_parts
         is_own_object = "name" in requests[step]
@@ -76,6 +82,7 @@ async def play_all(kubeconfig: Path, all_cases: Sequence[Object]) -> list[list[O
 class Servers:
     ours: Path
     real: Path
+    is_real_older: bool  # only then does versions.py explain differences
 
     def differences(self, all_cases: Sequence[Object]) -> list[Difference]:
         async def play_on_both() -> tuple[list[list[Object]], list[list[Object]]]:
@@ -90,14 +97,16 @@ class Servers:
         It compares two objects in the random order of Go's maps, and stops at the first field that is unequal
         or fails. Only a refused write can be repeated, because it has changed nothing.
         """
-        while difference := first_difference(case, ours, real):
+        while difference := first_difference(case, ours, real, is_real_older=self.is_real_older):
             step = difference.step
             if difference.explanation or step == 0 or {ours[step]["code"], real[step]["code"]} != {422}:
                 return difference
             steps = case["steps"][:step]
             (again,) = asyncio.run(play_all(self.real, [{**case, "steps": steps + steps[-1:] * REPEATS}]))
             for response in again[step:]:
-                remaining = first_difference(case, ours, [*real[:step], response])
+                remaining = first_difference(
+                    case, ours, [*real[:step], response], is_real_older=self.is_real_older
+                )
                 if remaining is None or remaining.explanation:
                     real[step] = response
                     break
@@ -124,4 +133,4 @@ def both_servers(folder: Path) -> Iterator[Servers]:
     for name in ("ours", "real"):
         (folder / name).mkdir()
     with servers.ours(folder / "ours") as ours, servers.real(folder / "real") as real:
-        yield Servers(ours.admin, real.admin)
+        yield Servers(ours.admin, real.admin, version_of("kube-apiserver") < (1, version.MINOR))

@@ -17,16 +17,17 @@ class Example(NamedTuple):
     case: Object
     code: int
     expected: str | Object
+    since: int = 0  # the first minor version of the real server that behaves so
 
 
 def example(
-    schema: Object, steps: list[Object], code: int, expected: str | Object, loose: Any = None
+    schema: Object, steps: list[Object], code: int, expected: str | Object, loose: Any = None, since: int = 0
 ) -> Example:
     """The spec and the status both have this schema."""
     case = {"schema": fields(spec=schema, status=schema), "steps": steps}
     if loose:
         case["loose"] = fields(spec=loose, status=loose)
-    return Example(case, code, expected)
+    return Example(case, code, expected, since)
 
 
 def write(verb: str, value: Any, version: str = STRICT, **more: Any) -> Object:
@@ -154,10 +155,26 @@ EXAMPLES = {
         change({"namespace": 1}, {"namespace": 1}), 200, {"warnings": []}),
     "a field path may be a key": example(
         map_of(INT) | rule("false", fieldPath=".a"), create({}), 422, "spec.[a]: Invalid"),
-    "a set does not find a whole number": example(
-        list_of(NUMBER, "set") | IMMUTABLE, change([1], [1]), 422, "failed rule"),
-    "a set does not find a null": example(
-        list_of(INT | NULLABLE, "set") | rule("self == self") | {"default": [None]}, [], 422, "failed rule"),
+    "a set finds a whole number": example(
+        list_of(NUMBER, "set") | IMMUTABLE, change([1], [1]), 200, {}, since=37),
+    "a set finds a date": example(
+        list_of(DATE, "set") | rule("self == self"), create(["2021-02-28"]), 201, {}, since=37),
+    "a set of objects has a warning": example(
+        list_of(PAIR | ATOMIC, "set"), [], 201, "is not supported by server-side apply", since=37),
+    "a set of objects cannot be compared": example(
+        list_of(PAIR | ATOMIC, "set") | rule("self == self"), create([A1]), 422, "scalar values", since=37),
+    "a search may begin after the end": example(
+        TEXT | rule("'ab'.indexOf('b', 3) == -1 && 'ab'.indexOf('', 3) == 2 && 'ab'.lastIndexOf('b', 2) < 0"),
+        create(""), 201, {}, since=37),
+    "a number is no duration": example(
+        INT | rule("duration(self) > duration('1s')"), [], 422, "no matching overload", since=37),
+    "an offset has less than 60 minutes": example(
+        TEXT | rule("timestamp(0).getHours(self) > 0"), create("+01:60"), 422, "out of range", since=37),
+    "a name has a bounded cost": example(
+        fields() | {"x-kubernetes-embedded-resource": True} | PRESERVE
+        | rule("self.metadata.name.contains(self.metadata.generateName)"), [], 201, {}, since=37),
+    "both forms of matches have a cost": example(
+        fields(a={"type": "string"}) | rule("matches(self.a, self.a)"), [], 422, "cost", since=37),
     "an item cannot be compared with null": example(
         list_of(PAIR | NULLABLE) | IMMUTABLE, change([None], [A1]), 422, "no such overload"),
     "a field cannot be compared with the null of an optional old value": example(

@@ -1,4 +1,4 @@
-# Where 1.36 and the real server (1.34) differ: the step, the reason, and the parts of our response that differ.
+# Where we differ from the packaged real server (1.34): the step, the reason, and the parts of our response that differ.
 # A case that no longer differs must be removed.
 examples:
   int32 has a range:

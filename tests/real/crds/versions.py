@@ -1,6 +1,6 @@
-"""The differences between the real server of the tests (1.34) and the version that we follow (1.36).
+"""The differences between the packaged real server (1.34) and the version that we follow.
 
-Each names the place in 1.36's source. These rules sort the differences of any seed. For the seeds and
+Each names the place in upstream's source. These rules sort the differences of any seed. For the seeds and
 examples of the tests, `known.yaml` has our exact responses.
 """
 
@@ -23,7 +23,18 @@ _VALUE_OF_TYPE = {
 }
 _FAILED_RULE = re.compile(r'(.*(?:Invalid|Duplicate) value): "(\w*)"(|: no|: so|: failed rule: .*)')
 _DEFAULT = re.compile(r"FieldValueInvalid \S+\.default(?=:)")
+_SET_WARNING = "x-kubernetes-list-type: set for items of type"  # since 1.37
 _PANIC = "hash of unhashable type"
+
+
+def with_newer_texts(real: Object, ours: Object) -> Object:
+    """The real response, with our causes and warnings where only the version makes them differ."""
+    newer = dict(real)
+    if added := [text for text in ours.get("warnings", ()) if _SET_WARNING in text]:
+        newer["warnings"] = [*real.get("warnings", ()), *added]
+    for name in newer.keys() & {"causes", "warnings"}:
+        newer[name] = with_values_of_rules(newer[name], ours.get(name, []))
+    return newer
 
 
 def with_values_of_rules(real: list[str], ours: list[str]) -> list[str]:
@@ -52,7 +63,7 @@ def explanation(steps: list[Object], ours: Object, real: Object) -> str:
     if _leaves_spec_to_other_version(steps[-1], ours, real):
         return "1.36 lets a status write take no field of the spec from another version's manager"
     if ours["code"] in (200, 201, 422) and any(_PANIC in cause for cause in real.get("causes", ())):
-        return "1.34 and 1.36 panic on a set of lists or objects (`unstructuredSetList`), which we compare"
+        return "1.37 no longer panics on a set of lists, objects or bytes (`unstructuredSetList`)"
     return ""
 
 

@@ -9,6 +9,7 @@ import pytest
 from apimachinery.objects import Object
 from apiserver.admission.podsecurity.checks import APPARMOR, SECCOMP, SECCOMP_POD
 from apiserver.admission.podsecurity.policy import Defaults, Standard, checks_of, policy_of, violations
+from componentbase import features
 
 UNCONFINED = {"type": "Unconfined"}
 SAFE = {
@@ -174,11 +175,21 @@ def test_messages_sort_their_values() -> None:
         ("v1.28", "net.ipv4.tcp_fin_timeout", False),
         ("v1.29", "net.ipv4.tcp_fin_timeout", True),
         ("v1.32", "net.ipv4.tcp_rmem", True),
+        ("v1.36", "net.ipv4.tcp_notsent_lowat", False),
+        ("latest", "net.ipv4.tcp_notsent_lowat", True),
+        ("v1.37", "net.ipv4.tcp_slow_start_after_idle", True),
     ],
 )
 def test_versions(version: str, sysctl: str, allowed: bool) -> None:
     given = spec(securityContext={"sysctls": [{"name": sysctl}]})
     assert (baseline(given, version) == "") is allowed
+
+
+def test_the_latest_standard_is_that_of_the_emulated_version() -> None:
+    given = spec(securityContext={"sysctls": [{"name": "net.ipv4.tcp_notsent_lowat"}]})
+    assert baseline(given) == ""
+    with features.configured([], ["1.36"]):
+        assert baseline(given) == baseline(given, "v1.37") != ""
 
 
 def test_a_plain_pod_violates_restricted_in_the_words_of_kubernetes() -> None:
