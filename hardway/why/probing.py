@@ -19,7 +19,7 @@ ADVICE = (
     ("statuscode: 400", "The program rejects the request. It may expect HTTPS, or another `Host` header."),
     (r"statuscode: 5\d\d", "The program itself reports a failure. Check its log for the cause."),
     ("HTTP response to HTTPS|tls: WRONG_VERSION", "The program serves plain HTTP. Remove `scheme: HTTPS`."),
-    ("couldn't find port|strconv.Atoi",
+    ('port ".*" not found|strconv.Atoi',
      "The probe names a port that the container's `ports` do not declare."),
     (r'exec: "[^"]* [^"]*": ',
      "Give each word of the probe's `command` its own item, or use `[sh, -c, ...]`."),

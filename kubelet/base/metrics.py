@@ -51,6 +51,12 @@ ADMISSIONS = metrics.counter(
     "Pods that were admitted, by where they state their resources.",
     ("config_mode", "qos_class"),
 )
+DEFERRED_RESIZE_SECONDS = metrics.histogram(
+    "kubelet_pod_deferred_resize_duration_seconds",
+    "The time for which a resize was deferred, until it was accepted, reverted or terminated.",
+    ("priority_bucket", "resolution"),
+    (5, 10, 15, 20, 30, 45, 60, 90, 120, 150, 180, 300, 600, 1200, 1800, 3600),
+)
 REJECTIONS = metrics.counter("kubelet_admission_rejections_total", "Pods that were rejected.", ("reason",))
 PLUGIN_REGISTRATIONS = metrics.counter(
     "kubelet_device_plugin_registration_total", "Registrations of device plugins.", ("resource_name",)

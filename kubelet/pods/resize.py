@@ -19,11 +19,18 @@ from apimachinery.api import Pod
 from apimachinery.podresources import format_amounts, pod_limits, pod_requests
 from kubelet.pods.lifecycle import Refusal
 from kubelet.pods.observed import POD_LIMITS, RUNNING, ContainerView, PodView
-from kubelet.pods.resources import every_container, milli, of_pod, pod_limit
+from kubelet.pods.resources import SYSTEM_PRIORITY, every_container, milli, of_pod, pod_limit
 from kubelet.pods.spec import Container
 
 PENDING, IN_PROGRESS = "PodResizePending", "PodResizeInProgress"
 Resources = Mapping[str, Any]
+_PRIORITY_BUCKETS = (
+    (SYSTEM_PRIORITY, "system-critical"),
+    (100_000, "high"),
+    (1, "medium"),
+    (0, "normal"),
+    (-999, "low"),
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +54,12 @@ class ResizeProgress:
     error: str = ""
     generation: int = 0
     """The pod's generation when the size in progress was allocated; 0 if an earlier kubelet did that."""
+
+
+def priority_bucket(pod: Pod) -> str:
+    """The class of the pod's priority, as a label of the metrics for resizes."""
+    priority = pod["spec"].get("priority") or 0
+    return next((name for lowest, name in _PRIORITY_BUCKETS if priority >= lowest), "very-low")
 
 
 def amounts(resources: Resources) -> dict[tuple[str, str], int]:

@@ -15,6 +15,7 @@ from componentbase import metrics, version
 from kubelet.base.metrics import UNSUFFIXED_COUNTERS
 from kubelet.config.certificates import CLIENT, CertificateStore, serving
 from kubelet.pods.lifecycle import Deletion, WorkerState
+from kubelet.pods.resize import priority_bucket
 from kubelet.pods.spec import used_volumes
 from kubelet.pods.static import CONFIG_SOURCE, is_static
 
@@ -87,6 +88,16 @@ def _of_workers(kubelet: Kubelet) -> Iterator[Sample]:
     yield "kubelet_mirror_pods", "Mirror pods of this node.", {}, kubelet.manifests.count_mirrors()
 
 
+def _of_resizes(kubelet: Kubelet) -> Iterator[Sample]:
+    resizes = kubelet.workers.resizes()
+    in_progress = sum(resize.in_progress for _, resize in resizes)
+    yield "kubelet_pod_in_progress_resizes", "Resizes that are allocated, but not applied.", {}, in_progress
+    pending = Counter((priority_bucket(pod), each.refusal.reason) for pod, each in resizes if each.refusal)
+    for (bucket, reason), count in pending.items():
+        labels = {"priority_bucket": bucket, "reason": reason.lower()}
+        yield "kubelet_pod_pending_resizes", "Resizes that are deferred or infeasible.", labels, count
+
+
 def _origin(pod: Pod, deletion: Deletion) -> tuple[str, str]:
     if CONFIG_SOURCE not in o.annotations_of(pod):
         return "runtime_only", "unknown"  # housekeeping has found its containers
@@ -132,6 +143,7 @@ async def kubelet_metrics(kubelet: Kubelet) -> bytes:
     registry, gauges = CollectorRegistry(), dict[str, Gauge]()
     certificates = await asyncio.to_thread(_of_certificates, kubelet)
     samples = [*certificates, *await _of_claims(kubelet), *_of_pods(kubelet), *_of_workers(kubelet)]
+    samples += _of_resizes(kubelet)
     for name, text, labels, value in samples:
         if name not in gauges:
             gauges[name] = Gauge(name, text, tuple(labels), registry=registry)

@@ -47,13 +47,12 @@ class NoPort(ValueError):
 
 def port_number(container: Mapping[str, Any], port: object) -> int:
     """The number of a port that is given by number or by name. Raises `NoPort`."""
-    if isinstance(port, int) or (isinstance(port, str) and port.isdigit()):
-        number = int(port)
-    else:
-        named = (p["containerPort"] for p in container.get("ports", []) if p.get("name") == port)
-        number = int(next(named, 0))
+    named = (int(p["containerPort"]) for p in container.get("ports", []) if p.get("name") == port)
+    number = port if isinstance(port, int) else next(named, None)
+    if number is None:
+        raise NoPort(f'port "{port}" not found')
     if not 0 < number < 65536:
-        raise NoPort(f"couldn't find port: {port}")
+        raise NoPort(f"invalid port number: {number}")
     return number
 
 

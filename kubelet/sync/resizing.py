@@ -14,6 +14,7 @@ from apimachinery import atomicfile
 from apimachinery.api import Pod
 from componentbase.clock import Clock
 from componentbase.log import V2
+from kubelet.base import metrics
 from kubelet.cri.interface import Runtime, RuntimeFailure
 from kubelet.pods import observed, resize, resources
 from kubelet.pods.lifecycle import Admission, Refusal
@@ -53,6 +54,7 @@ class Resizer:
         self._rules = rules
         self._directory = directory
         self._refused: dict[str, Work] = {}
+        self._deferred_since: dict[str, float] = {}
         self._given: dict[str, dict[str, Resources]] = {}
 
     # -- allocation ------------------------------------------------------------------------------------------
@@ -70,6 +72,7 @@ class Resizer:
             return
         allocated = sizes(work.pod["spec"])
         refusal = None
+        resolution = "reverted" if work.should_run() else "terminated"
         if work.admission is not Admission.ADMITTED or resize.same_sizes(sizes(wanted["spec"]), allocated):
             work.pod = wanted
         elif not work.should_run() or (refusal := self._check_resize(wanted)):
@@ -77,19 +80,30 @@ class Resizer:
         else:
             work.pod = wanted
             work.resize = ResizeProgress(in_progress=True, generation=wanted["metadata"].get("generation", 0))
+            resolution = "accepted"
             self._record_event(wanted, "Normal", "Started")
             self.wake_refused_pods()  # the pod may have shrunk
-        self._set_refusal(work, refusal)
+        self._set_refusal(work, refusal, resolution)
 
-    def _set_refusal(self, work: Work, refusal: Refusal | None) -> None:
+    def _set_refusal(self, work: Work, refusal: Refusal | None, resolution: str) -> None:
         earlier = work.resize.refusal
         work.resize.refusal = refusal
         if refusal is None:
-            self._refused.pop(work.uid, None)
+            self._end_refusal(work.uid, resolution)
             return
         self._refused[work.uid] = work
+        if refusal.reason == "Deferred":
+            self._deferred_since.setdefault(work.uid, self._clock.monotonic())
+        else:
+            self._deferred_since.pop(work.uid, None)
         if earlier is None or earlier.reason != refusal.reason:
             self._record_event(work.wanted, "Warning", refusal.reason, refusal.message)
+
+    def _end_refusal(self, uid: str, resolution: str) -> None:
+        work, since = self._refused.pop(uid, None), self._deferred_since.pop(uid, None)
+        if work is not None and since is not None:
+            timer = metrics.DEFERRED_RESIZE_SECONDS.labels(resize.priority_bucket(work.pod), resolution)
+            timer.observe(self._clock.monotonic() - since)
 
     def wake_refused_pods(self) -> None:
         """Let the pods whose resize was refused ask again, the most important first."""
@@ -194,7 +208,7 @@ class Resizer:
 
     def forget(self, uid: str) -> None:
         self._given.pop(uid, None)
-        self._refused.pop(uid, None)
+        self._end_refusal(uid, "terminated")
 
     def _stored(self, uid: str, name: str, first: Resources) -> Resources:
         """The stored resources, or `first` (those at creation) if none were stored."""

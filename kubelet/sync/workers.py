@@ -29,6 +29,7 @@ from componentbase.tasks import Background, wait_at_most
 from kubelet.base import metrics
 from kubelet.base.supervisor import supervise
 from kubelet.pods.lifecycle import EVICTED, TERMINAL_PHASES, Admission, Deletion, Failure, WorkerState
+from kubelet.pods.resize import ResizeProgress
 from kubelet.pods.static import CONFIG_SOURCE, is_static
 from kubelet.sync.executor import describe_error
 from kubelet.sync.podsync import PodSyncer
@@ -232,6 +233,9 @@ class PodWorkers:
 
     def states(self) -> list[tuple[Pod, WorkerState, Deletion]]:
         return [(work.pod, work.state, work.deletion) for work in self._work.values()]
+
+    def resizes(self) -> list[tuple[Pod, ResizeProgress]]:
+        return [(work.pod, work.resize) for work in self._work.values() if work.should_run()]
 
     def find_pod(self, uid: str) -> Pod | None:
         work = self._work.get(uid)

@@ -114,7 +114,7 @@ def test_a_node_that_was_rebooted_and_cordoned(play: Callable[..., None]) -> Non
             {"httpGet": {"port": 1, "path": "/x"}},
             Outcome(False, 'Get "http://127.0.0.1:1/x": dial tcp 127.0.0.1:1: connect: connection refused'),
         ),
-        ({"httpGet": {"port": "web"}}, Outcome(None, "couldn't find port: web")),
+        ({"httpGet": {"port": "web"}}, Outcome(None, 'port "web" not found')),
     ],
 )
 def test_probes_that_reach_nothing(action: dict[str, Any], outcome: Outcome) -> None:

@@ -52,9 +52,9 @@ def test_record_returns_when_the_result_changed() -> None:
 
 def test_ports_by_number_and_name() -> None:
     made = container(ports=[{"name": "http", "containerPort": 8080}])
-    assert [port_number(made, port) for port in (80, "81", "http")] == [80, 81, 8080]
-    for bad in ("absent", 0, 70000):
-        with pytest.raises(ValueError, match="couldn't find port"):
+    assert [port_number(made, port) for port in (80, "http")] == [80, 8080]
+    for bad in ("absent", "81", 0, 70000):
+        with pytest.raises(ValueError, match=r'port ".*" not found|invalid port number'):
             port_number(made, bad)
 
 

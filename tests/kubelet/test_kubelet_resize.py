@@ -9,6 +9,7 @@ import pytest
 
 from kubelet.pods.observed import PodView
 from kubelet.pods.resize import Actuated, pod_totals
+from kubelet.server.gauges import kubelet_metrics
 from kubelet.sync import work
 from tests.kubelet.builders import container
 from tests.kubelet.world import World
@@ -112,8 +113,14 @@ def test_a_deferred_resize_is_granted_when_there_is_capacity(play: Play) -> None
         await world.until_ready("big")
         await world.change("p", containers=[sized(most)])
         await world.api.until(lambda: world.condition(PATH, "PodResizePending", "reason") == "Deferred")
+        pending = b'kubelet_pod_pending_resizes{priority_bucket="normal",reason="deferred"} 1'
+        assert pending in await kubelet_metrics(world.kubelet)
         await world.api.delete_pod("big")
         await world.api.until(lambda: looks_done(world.status("p"), 2))
+        after = await kubelet_metrics(world.kubelet)
+        assert pending not in after
+        assert b'resize_duration_seconds_count{priority_bucket="normal",resolution="accepted"}' in after
+        assert b'admission_total{config_mode="container_level",qos_class="burstable"}' in after
         assert limit(world) == most
 
     play(scenario)
