@@ -40,6 +40,7 @@ def check(suites: Sequence[str]) -> None:
 def add_flags(flags: Flags) -> None:
     flags.string("tls-min-version", VERSIONS[0], "Minimum version of TLS.", choices=VERSIONS)
     flags.strings("tls-cipher-suites", [], "Cipher suites of TLS 1.2; those of 1.3 are fixed.", check=check)
+    flags.refuse("tls-curve-preferences=")
 
 
 def restrict(context: ssl.SSLContext, min_version: str, suites: Sequence[str]) -> ssl.SSLContext:

@@ -125,11 +125,7 @@ GATED = {
     "PodTopologyLabels": "PodTopologyLabelsAdmission",
 }
 """Plugins that a feature gate can turn off."""
-GATED_OFF = {
-    "JobValidation": "WorkloadWithJob",
-    "PodGroupProtection": "GenericWorkload",
-    "PodGroupWorkloadExists": "GenericWorkload",
-}
+GATED_OFF = {"PodGroupProtection": "GenericWorkload"}
 """Plugins that do nothing unless their feature gate is on, for kinds that are not served here."""
 # Upstream has these checks inside its registry, so no flag names them.
 ALWAYS_FIRST: tuple[type[Plugin], ...] = (Privileged,)

@@ -290,8 +290,5 @@ class _Names:
         """The variables for one rule."""
         if self._old is MISSING or not (rule.is_transition or rule.message_program):
             return {"self": self._self, "oldSelf": NOTHING if rule.optional_old else _NO_OLD_SELF}
-        if not rule.optional_old:
-            return {"self": self._self, "oldSelf": self._old_self}
-        # cel-go unpacks an optional variable to plain JSON. An object or a list loses its schema by that.
-        old = self._old if isinstance(self._old, (dict, list)) else self._old_self
-        return {"self": self._self, "oldSelf": Optional(old)}
+        old = Optional(self._old_self) if rule.optional_old else self._old_self
+        return {"self": self._self, "oldSelf": old}

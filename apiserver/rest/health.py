@@ -15,7 +15,6 @@ from componentbase.health import Health, describe_version
 
 _BUILD_LABELS = version.build_labels()
 
-STORAGE_OBJECTS = metrics.gauge("apiserver_storage_objects", "Stored objects.", ("resource",))
 RESOURCE_OBJECTS = metrics.gauge("apiserver_resource_objects", "Stored objects.", ("group", "resource"))
 STORAGE_SIZE = metrics.gauge(
     "apiserver_storage_size_bytes", "Size of etcd's database.", ("storage_cluster_id",)
@@ -52,7 +51,7 @@ class ServerHealth(Health):
 
     async def _measure_state(self) -> None:
         size = await self._store.database_size() if isinstance(self._store, EtcdStore) else None
-        for gauge in (STORAGE_SIZE, STORAGE_OBJECTS, RESOURCE_OBJECTS):
+        for gauge in (STORAGE_SIZE, RESOURCE_OBJECTS):
             gauge.clear()  # what is no longer known must not keep its last value
         if size is not None:
             STORAGE_SIZE.labels("etcd-0").set(size)
@@ -61,7 +60,6 @@ class ServerHealth(Health):
             if kind.storage_prefix in counted or not self._cacher.ready.is_set():
                 continue  # another version of the same objects, or not listed yet
             counted.add(kind.storage_prefix)
-            STORAGE_OBJECTS.labels(kind.group_resource).set(len(cache.entries))
             RESOURCE_OBJECTS.labels(kind.group, kind.resource).set(len(cache.entries))
         IN_FLIGHT.labels("readOnly").set(request_metrics.READS_IN_FLIGHT.read(time.monotonic()))
         IN_FLIGHT.labels("mutating").set(request_metrics.WRITES_IN_FLIGHT.read(time.monotonic()))

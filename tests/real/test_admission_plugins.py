@@ -10,9 +10,11 @@ from pathlib import Path
 import pytest
 
 from apiserver.admission import plugins
+from componentbase import version
 from tests.apiserver.admission.optionalplugins import FLOOD, STEPS, configured
 from tests.real import servers
 from tests.real.access.client import Client, User, wait_for
+from tests.support.needs import version_of
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("kube-apiserver")]
 
@@ -43,3 +45,8 @@ def test_all_its_plugins_are_known() -> None:
     text = subprocess.run(["kube-apiserver", "-h"], capture_output=True, text=True, check=True).stdout
     names = re.findall(r"list of admission plugins: ([\w, ]+)", text)[0].split(", ")
     assert len(names) > 30 and plugins.unknown(names, []) == []
+    if version_of("kube-apiserver") == (1, version.MINOR):
+        assert set(names) == {plugin.__name__ for plugin in plugins.ORDER} | plugins.GATED_OFF.keys()
+        by_default = re.findall(r"default enabled ones \(([\w, ]+)\)", text)[0].split(", ")
+        ours = [plugin.__name__ for plugin in plugins.ORDER if plugin.__name__ not in plugins.DEFAULT_OFF]
+        assert [name for name in by_default if name not in plugins.GATED_OFF] == ours

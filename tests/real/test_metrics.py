@@ -125,7 +125,7 @@ def scrapes(tmp_path_factory: pytest.TempPathFactory) -> Scrapes:
         ("apiserver_admission_webhook_admission_duration_seconds_count", {}),
         ("apiserver_admission_webhook_request_total", {}),
         ("apiserver_admission_webhook_rejection_count", {}),
-        ("apiserver_storage_objects", {"resource": "priorityclasses.scheduling.k8s.io"}),
+        ("apiserver_resource_objects", {"resource": "priorityclasses"}),
         ("aggregator_unavailable_apiservice", {"name": "v1.dead.io"}),
         ("aggregator_unavailable_apiservice", {"name": "v1.apps"}),
     ],

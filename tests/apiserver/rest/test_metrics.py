@@ -99,7 +99,7 @@ def test_a_scrape_has_the_version_and_the_stored_objects() -> None:
     async def body(api: Harness) -> None:
         text = (await api.call("GET", "/metrics")).text
         assert f'git_version="{(await api.ok("GET", "/version"))["gitVersion"]}"' in text
-        assert 'apiserver_storage_objects{resource="namespaces"} 4' in text
+        assert 'apiserver_resource_objects{group="",resource="namespaces"} 4' in text
 
     run(body)
 
@@ -107,7 +107,7 @@ def test_a_scrape_has_the_version_and_the_stored_objects() -> None:
 def test_whole_numbers_have_no_decimal_point() -> None:
     async def body(api: Harness) -> None:
         lines = (await api.call("GET", "/metrics")).text.splitlines()
-        assert 'apiserver_storage_objects{resource="namespaces"} 4' in lines
+        assert 'apiserver_resource_objects{group="",resource="namespaces"} 4' in lines
 
     run(body)
 

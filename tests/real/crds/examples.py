@@ -147,9 +147,9 @@ EXAMPLES = {
         DATE | IMMUTABLE, change("2021-02-29", "2021-02-28"), 422, "day out of range evaluating rule"),
     "rules read the base64 of URLs": example(
         TEXT | {"format": "byte"} | rule("size(self) > 0"), create("+/+/"), 422, "illegal base64"),
-    "an optional old value has no escapes": example(
+    "an optional old value has escapes": example(
         fields(namespace=INT) | rule("has(oldSelf.value().__namespace__)", optionalOldSelf=True),
-        change({"namespace": 1}, {}), 422, "failed rule"),
+        change({"namespace": 1}, {}), 200, {}, since=37),
     "an optional old value has plain names": example(
         fields(namespace=INT) | rule("oldSelf.value().namespace == self.namespace", optionalOldSelf=True),
         change({"namespace": 1}, {"namespace": 1}), 200, {"warnings": []}),
@@ -177,12 +177,12 @@ EXAMPLES = {
         fields(a={"type": "string"}) | rule("matches(self.a, self.a)"), [], 422, "cost", since=37),
     "an item cannot be compared with null": example(
         list_of(PAIR | NULLABLE) | IMMUTABLE, change([None], [A1]), 422, "no such overload"),
-    "a field cannot be compared with the null of an optional old value": example(
+    "a null field of an optional old value is absent": example(
         fields(a=PAIR | NULLABLE) | rule("self == oldSelf.orValue(self)", optionalOldSelf=True),
-        change(NULL_A, {"a": {}}), 422, "no such overload"),
-    "unknown fields cannot be compared with those of an optional old value": example(
+        change(NULL_A, {"a": {}}), 422, "failed rule", since=37),
+    "unknown fields are compared with those of an optional old value": example(
         PRESERVE | PAIR | rule("self == oldSelf.orValue(self)", optionalOldSelf=True),
-        change({"c": 1}, {"c": 2}), 422, "no such overload"),
+        change({"c": 1}, {"c": 2}), 422, "failed rule", since=37),
     "a null without a type fails its reader": example(
         fields(a=list_of(PRESERVE), b=INT) | rule("self == self"), create({"a": [None]}), 422, "got null"),
     # Apply and ownership.
