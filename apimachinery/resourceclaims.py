@@ -1,4 +1,4 @@
-"""Which ResourceClaims a pod uses. Scheduler, controller and kubelet must agree on that.
+"""Which ResourceClaims a pod uses, and which devices a taint rule selects. The daemons must agree on that.
 
 The fields of missing features are here too: the scheduler refuses them, and the API server warns of them.
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from apimachinery import objects
+from apimachinery import extendedresources, objects
 from apimachinery.objects import AnyObject
 
 FINALIZER = "resource.kubernetes.io/delete-protection"
@@ -42,9 +42,9 @@ class UnusableClaim(Exception):
 
 
 class Reference(NamedTuple):
-    """One entry of `spec.resourceClaims`."""
+    """One claim of a pod, usually from an entry of `spec.resourceClaims`."""
 
-    entry: str  # containers use this name
+    entry: str  # containers use this name; "" for the claim that provides extended resources
     claim_name: str  # "" until the controller has made the claim from its template
     from_template: bool
 
@@ -65,6 +65,16 @@ def references(pod: AnyObject) -> tuple[Reference, ...]:
     return tuple(used)
 
 
+def all_references(pod: AnyObject) -> tuple[Reference, ...]:
+    """The pod's entries, and the claim that the scheduler has generated for its extended resources."""
+    generated = extendedresources.claim_name(pod)
+    return (*references(pod), Reference("", generated, from_template=False)) if generated else references(pod)
+
+
+def has_claims(pod: AnyObject) -> bool:
+    return bool(objects.spec(pod).get("resourceClaims") or extendedresources.claim_name(pod))
+
+
 def require_name(pod: AnyObject, reference: Reference) -> str:
     """The name of the claim. Raises UnusableClaim if it has none yet."""
     if not reference.claim_name:
@@ -78,6 +88,15 @@ def check_owner(pod: AnyObject, reference: Reference, claim: AnyObject) -> None:
     if reference.from_template and owner.get("uid") != objects.uid(pod):
         names = f"ResourceClaim {objects.key(claim)} was not created for Pod {objects.key(pod)}"
         raise UnusableClaim(f"{names} (Pod is not owner)")
+
+
+def rule_selects(rule: AnyObject, driver: str, pool: str, device: str) -> bool:
+    """True if a DeviceTaintRule taints this device. An empty selector selects all, and a missing one none."""
+    selector = objects.spec(rule).get("deviceSelector")
+    if selector is None:
+        return False
+    wanted = (selector.get("driver", driver), selector.get("pool", pool), selector.get("device", device))
+    return wanted == (driver, pool, device)
 
 
 def consumer_uids(claim: AnyObject) -> set[str]:

@@ -139,6 +139,9 @@ CSISTORAGECAPACITIES: GVR[api.CSIStorageCapacity] = _of(
     "storage.k8s.io", "csistoragecapacities", "CSIStorageCapacity"
 )
 DEVICECLASSES: GVR[api.DeviceClass] = _of("resource.k8s.io", "deviceclasses", "DeviceClass", namespaced=False)
+DEVICETAINTRULES: GVR[api.DeviceTaintRule] = _of(
+    "resource.k8s.io", "devicetaintrules", "DeviceTaintRule", namespaced=False
+)
 RESOURCESLICES: GVR[api.ResourceSlice] = _of(
     "resource.k8s.io", "resourceslices", "ResourceSlice", namespaced=False
 )
