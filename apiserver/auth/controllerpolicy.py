@@ -213,6 +213,8 @@ _CLUSTER: dict[str, list[Rule]] = {
         rule(READ, "resource.k8s.io", "resourceslices"),
         rule(READ, "resource.k8s.io", "deviceclasses"),
         EVENTS,
+        rule("patch update", "resource.k8s.io", "devicetaintrules/status"),
+        rule(READ, "resource.k8s.io", "devicetaintrules"),
     ],
     "generic-garbage-collector": [rule("delete get list patch update watch", "*", "*"), EVENTS],
     "kube-apiserver-serving-clustertrustbundle-publisher": [

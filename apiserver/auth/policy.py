@@ -239,6 +239,7 @@ CLUSTER_ROLES: dict[str, list[Rule]] = {
         rule("update", "", "pods/finalizers"),
         rule(READ, RESOURCES, "resourceslices"),
         rule("create delete", RESOURCES, "resourceclaims"),
+        rule(READ, RESOURCES, "devicetaintrules"),
         rule("patch update", RESOURCES, "resourceclaims/binding"),
     ],
     "system:volume-scheduler": [

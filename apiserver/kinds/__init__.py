@@ -113,6 +113,7 @@ def _with_unstored_versions(kind: Kind) -> Kind:
 SCHEME = Scheme(map(_with_unstored_versions, _DECLARED))
 GATES = {
     "ClusterTrustBundle": "ClusterTrustBundle",
+    "DeviceTaintRule": "DRADeviceTaintRules",
     "MutatingAdmissionPolicy": "MutatingAdmissionPolicy",
     "MutatingAdmissionPolicyBinding": "MutatingAdmissionPolicy",
     "PodCertificateRequest": "PodCertificateRequest",

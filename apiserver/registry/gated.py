@@ -78,8 +78,13 @@ FIELDS: Mapping[tuple[str, str, str], Mapping[str, str]] = {
     ("", "pods", "ephemeralcontainers"): _below("spec.ephemeralContainers.*", _IN_CONTAINER),
     ("", "pods", "status"): {
         "CSIVolumeHealth": "status.volumeHealth",
+        "DRAExtendedResource": "status.extendedResourceClaimStatus",
         "DRANodeAllocatableResources": "status.nodeAllocatableResourceClaimStatuses",
         "ImageVolumeWithDigest": f"status.{_CONTAINER_STATUSES}.*.volumeMounts.*.volumeStatus",
+        "ResourceHealthStatus": f"status.{_CONTAINER_STATUSES}.*.allocatedResourcesStatus",
+        "ResourceHealthStatusMessage": (
+            f"status.{_CONTAINER_STATUSES}.*.allocatedResourcesStatus.*.resources.*.message"
+        ),
     },
     ("", "podtemplates", ""): _below("template.spec", _IN_POD_SPEC),
     ("", "replicationcontrollers", ""): _IN_WORKLOAD,
@@ -98,6 +103,7 @@ FIELDS: Mapping[tuple[str, str, str], Mapping[str, str]] = {
     ("batch", "cronjobs", ""): _below("spec.jobTemplate", _IN_JOB),
     ("batch", "jobs", ""): _IN_JOB,
     ("coordination.k8s.io", "leases", ""): {"CoordinatedLeaderElection": "spec.strategy|preferredHolder"},
+    ("resource.k8s.io", "deviceclasses", ""): {"DRAExtendedResource": "spec.extendedResourceName"},
     ("resource.k8s.io", "resourceclaims", ""): _IN_CLAIM,
     ("resource.k8s.io", "resourceclaims", "status"): {
         "DRAOptionalNodeOperations": "status.allocation.devices.results.*.skipNodeOperations",

@@ -37,7 +37,8 @@ _SAME_AS_V1: Final = {
     "networking.k8s.io/v1beta1": "IngressClass IPAddress ServiceCIDR",
     "node.k8s.io/v1beta1": "RuntimeClass",
     "resource.k8s.io/v1beta1": "DeviceClass",
-    "resource.k8s.io/v1beta2": "DeviceClass ResourceClaim ResourceClaimTemplate ResourceSlice",
+    "resource.k8s.io/v1beta2": """DeviceClass DeviceTaintRule ResourceClaim ResourceClaimTemplate
+        ResourceSlice""",
     "scheduling.k8s.io/v1beta1": "PriorityClass",
     "storage.k8s.io/v1beta1": """CSIDriver CSINode CSIStorageCapacity StorageClass VolumeAttachment
         VolumeAttributesClass""",

@@ -220,6 +220,12 @@ _H2C = {"port": 80, "protocol": "HTTP2"}
 _GRPC_TLS = {"port": 80, "mode": "TLS"}
 _NO_EXEC_MOUNT = {"name": "v", "mountPath": "/v", "bindMountOptions": ["noexec"]}
 _GANG = {"schedulingPolicy": {"gang": {"minCount": 1}}}
+_DEVICES = "/apis/resource.k8s.io/v1"
+_UNHEALTHY = {
+    "name": "a",
+    "resources": [{"resourceID": "the-device", "health": "Unhealthy", "message": "too hot"}],
+}
+_HEALTH = {"status": {"containerStatuses": [{"name": "other", "allocatedResourcesStatus": [_UNHEALTHY]}]}}
 NEWER_FIELDS = [
     _creating_pod("HostnameOverride", "the-name", {"hostnameOverride": "the-name"}),
     _creating_pod("ContainerRestartRules", '"Never"', _restarting("Restart")),
@@ -272,6 +278,15 @@ NEWER_FIELDS = [
         "Burstable",
         {"resources": {}, **_with_container(resources={"requests": {"cpu": "1"}})},
     ),
+    _creating(
+        "DRAExtendedResource",
+        '"extendedResourceName"',
+        f"{_DEVICES}/deviceclasses",
+        extendedResourceName="example.com/a",
+    ),
+    Probe("DRADeviceTaintRules", True, "status 200", f"{_DEVICES}/devicetaintrules"),
+    Probe("ResourceHealthStatus", True, "the-device", f"{CORE}/pods/p/status", _HEALTH, "PATCH"),
+    Probe("ResourceHealthStatusMessage", True, "too hot", f"{CORE}/pods/p/status", _HEALTH, "PATCH"),
     _creating("WorkloadWithJob", '"minCount"', JOBS, **_JOB, scheduling=_GANG),
     Probe(
         "NodeDeclaredFeatures",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from apimachinery import field
+from apimachinery import field, quantity
 from apimachinery.api import (
     Container,
     ContainerStatus,
@@ -37,7 +37,7 @@ def validate_containers(status: PodStatus, spec: PodSpec) -> Iterator[Cause]:
             if list_name == "ephemeralContainerStatuses":
                 yield field.forbidden(path, "must not be specified in container status")
             else:
-                yield from _devices(container, spec, path)
+                yield from _devices(container, spec, status.get("extendedResourceClaimStatus", {}), path)
     if "extendedResourceClaimStatus" in status:
         yield from _extended_resources(status["extendedResourceClaimStatus"], spec)
 
@@ -71,13 +71,19 @@ def _containers_by_name(spec: PodSpec) -> dict[str, Container]:
     return {each["name"]: each for each in (*spec.get("initContainers", ()), *spec.get("containers", ()))}
 
 
-def _devices(status: ContainerStatus, spec: PodSpec, path: str) -> Iterator[Cause]:
+def _devices(
+    status: ContainerStatus, spec: PodSpec, generated: PodExtendedResourceClaimStatus, path: str
+) -> Iterator[Cause]:
     """Upstream: `validateContainerStatusAllocatedResourcesStatus`."""
     container = _containers_by_name(spec).get(status.get("name", ""))
     resources = container.get("resources", {}) if container else {}
     requested = set(resources.get("requests", ()))
     for claim in resources.get("claims", ()):
         requested.add(f"claim:{claim['name']}/{claim.get('request', '')}".removesuffix("/"))
+    for mapping in generated.get("requestMappings", ()):
+        amount = resources.get("requests", {}).get(mapping.get("resourceName", ""), "0")
+        if mapping.get("containerName") == status.get("name") and quantity.parse(amount).amount:
+            requested.add(f"claim:{generated.get('resourceClaimName')}/{mapping.get('requestName')}")
     for at, resource in enumerate(status["allocatedResourcesStatus"]):
         name = resource.get("name", "")
         if container and name not in requested:

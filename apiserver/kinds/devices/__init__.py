@@ -1,5 +1,5 @@
-"""Dynamic resource allocation (resource.k8s.io/v1): DeviceClasses, ResourceClaims,
-their templates, and ResourceSlices.
+"""Dynamic resource allocation (resource.k8s.io/v1): classes, claims, their templates, slices and taint rules.
+
 This server stores and validates them. The scheduler allocates devices, and drivers publish the slices.
 """
 
@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from apimachinery import objects as o
 from apimachinery.kinds import common
-from apimachinery.kinds.common import column, status_of
+from apimachinery.kinds.common import Since, column, dig, status_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds.devices import claims, claimstatus, slices
+from apiserver.kinds.devices import claims, claimstatus, slices, taintrules
 
 GROUP = "resource.k8s.io"
 
@@ -34,6 +34,30 @@ KINDS = (
         returns_deleted=True,
         columns=(common.NAME, common.AGE),
         strategy=Strategy(validate=claims.validate_class),
+    ),
+    Kind(
+        group=GROUP,
+        version="v1",
+        kind="DeviceTaintRule",
+        resource="devicetaintrules",
+        namespaced=False,
+        subresources=("status",),
+        columns=(
+            common.NAME,
+            column("Key", common.text("spec", "taint", "key")),
+            column("Value", common.text("spec", "taint", "value")),
+            column("Effect", common.text("spec", "taint", "effect")),
+            column("TimeAdded", lambda rule: Since(dig(rule, "spec", "taint", "timeAdded"))),
+            common.AGE,
+        ),
+        strategy=Strategy(
+            prepare_create=common.drop_status,
+            validate=taintrules.validate,
+            stamp=taintrules.stamp,
+            status_keeps_metadata=common.USER_METADATA,
+            status_validate_update=taintrules.validate_status,
+            allow_unconditional_update=False,
+        ),
     ),
     Kind(
         group=GROUP,
@@ -86,9 +110,10 @@ KINDS = (
         ),
         strategy=Strategy(
             validate=slices.validate,
+            revalidate=slices.revalidate,
             validate_update=slices.validate_update,
             stamp=slices.stamp_taints,
-            fields=common.status_fields("spec.nodeName", "spec.driver"),
+            fields=common.status_fields("spec.nodeName", "spec.driver", "spec.pool.name"),
         ),
     ),
 )

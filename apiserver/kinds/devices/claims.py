@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from apimachinery import field, meta
+from apimachinery import field
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common, resourcenames
 from apimachinery.kinds.claimrules import validate_template_metadata
@@ -120,21 +120,7 @@ def _exactly(wanted: Mapping[str, Any], path: str) -> Iterator[Cause]:
     if mode == "ExactCount" and (count or 0) <= 0:
         yield field.invalid(f"{path}.count", count, "must be greater than zero")
     yield from _selectors(wanted.get("selectors") or [], f"{path}.selectors")
-    for at, toleration in enumerate(wanted.get("tolerations") or ()):
-        yield from _toleration(toleration, f"{path}.tolerations[{at}]")
-
-
-def _toleration(toleration: Mapping[str, Any], path: str) -> Iterator[Cause]:
-    operator, value = toleration.get("operator"), toleration.get("value") or ""
-    if key := toleration.get("key"):
-        yield from common.qualified(f"{path}.key", key)
-    yield from common.one_of(f"{path}.operator", operator, ("Equal", "Exists"))
-    if operator == "Exists" and value:
-        yield field.invalid(f"{path}.value", value, "must be empty for operator `Exists`")
-    elif operator == "Equal":
-        yield from checks.each(f"{path}.value", value, meta.label_value)
-    if effect := toleration.get("effect"):
-        yield from checks.supported(f"{path}.effect", effect, parts.EFFECTS)
+    yield from parts.tolerations(wanted, path)
 
 
 def _selectors(selectors: list[Object], path: str) -> Iterator[Cause]:

@@ -83,6 +83,7 @@ def _results(results: Sequence[Mapping[str, Any]], names: set[str], path: str) -
             yield field.invalid(f"{here}.request", request, parts.UNKNOWN_REQUEST)
         yield from _device_reference(result, here)
         yield from parts.binding_conditions(result, here)
+        yield from parts.tolerations(result, here)
 
 
 def _device_reference(entry: Mapping[str, Any], path: str) -> Iterator[Cause]:

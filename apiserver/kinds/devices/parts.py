@@ -8,9 +8,9 @@ from typing import Any
 
 import orjson
 
-from apimachinery import field
+from apimachinery import field, meta
 from apimachinery.errors import Cause
-from apimachinery.kinds import common
+from apimachinery.kinds import checks, common
 from apimachinery.kinds.pod import volumes
 
 EFFECTS = ("NoExecute", "NoSchedule", "None")
@@ -65,6 +65,28 @@ def pool_name(name: str, path: str) -> Iterator[Cause]:
         yield field.too_long(path, MAX_POOL_NAME)
     for part in name.split("/"):
         yield from common.subdomain(path, part)
+
+
+def taint(given: Mapping[str, Any], path: str) -> Iterator[Cause]:
+    yield from common.qualified(f"{path}.key", given.get("key", ""))
+    yield from checks.each(f"{path}.value", given.get("value", ""), meta.label_value)
+    yield from common.one_of(f"{path}.effect", given.get("effect"), EFFECTS)
+
+
+def tolerations(owner: Mapping[str, Any], path: str) -> Iterator[Cause]:
+    """The tolerations of a request, or their copy in an allocation."""
+    for at, toleration in enumerate(owner.get("tolerations") or ()):
+        here = f"{path}.tolerations[{at}]"
+        operator, value = toleration.get("operator"), toleration.get("value") or ""
+        if key := toleration.get("key"):
+            yield from common.qualified(f"{here}.key", key)
+        yield from common.one_of(f"{here}.operator", operator, ("Equal", "Exists"))
+        if operator == "Exists" and value:
+            yield field.invalid(f"{here}.value", value, "must be empty for operator `Exists`")
+        elif operator == "Equal":
+            yield from checks.each(f"{here}.value", value, meta.label_value)
+        if effect := toleration.get("effect"):
+            yield from checks.supported(f"{here}.effect", effect, EFFECTS)
 
 
 def binding_conditions(device: Mapping[str, Any], path: str) -> Iterator[Cause]:

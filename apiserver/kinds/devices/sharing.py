@@ -81,39 +81,71 @@ def _valid_values(
         yield field.invalid(path, str(default), "must include the default")
 
 
-def _bounds_beyond_int64(bounds: CapacityRequestPolicyRange, path: str) -> Iterator[Cause]:
-    for name, text in (("min", bounds.get("min")), ("max", bounds.get("max")), ("step", bounds.get("step"))):
-        if text is not None and quantity.parse(text).amount > quantity.MAX_INT64:
-            yield field.invalid(f"{path}.{name}", text, f"must not be larger than {quantity.MAX_INT64}")
-
-
 def _valid_range(
     bounds: CapacityRequestPolicyRange, default: Quantity, total: Quantity, path: str
 ) -> Iterator[Cause]:
     if "min" not in bounds:
         yield field.required(f"{path}.min", "required when validRange is defined")
         return
-    if too_large := list(_bounds_beyond_int64(bounds, path)):
-        yield from too_large
+    texts = {"min": bounds["min"], "max": bounds.get("max"), "step": bounds.get("step")}
+    amounts = {"default": default} | {name: quantity.parse(text) for name, text in texts.items() if text}
+    yield from _order_of_range(amounts, total, path)
+    if _has_fraction(amounts):
+        unusable = list(_beyond_thousandths(amounts, path))
+        yield from unusable
+        if unusable:
+            return
+    if "step" in amounts:
+        yield from _steps(amounts, total, path)
+
+
+def _order_of_range(amounts: Mapping[str, Quantity], total: Quantity, path: str) -> Iterator[Cause]:
+    default, least, most = amounts["default"], amounts["min"], amounts.get("max")
+    if least > total:
+        yield field.invalid(f"{path}.min", str(least), f"must not exceed the capacity of {total}")
+    if default < least:
+        yield field.invalid(f"{path}.default", str(default), f"must be at least the min of {least}")
+    if most is None:
         return
-    least = quantity.parse(bounds["min"])
-    if least < quantity.ZERO:
-        yield field.invalid(f"{path}.min", str(least), "must not be negative")
-    if least > min(default, total):
-        yield field.invalid(f"{path}.min", str(least), "must not exceed the default or the capacity")
-    reachable = [default]
-    if "max" in bounds:
-        most = quantity.parse(bounds["max"])
-        reachable.append(most)
-        if not max(least, default) <= most <= total:
-            detail = "must be at least min and the default, and at most the capacity"
-            yield field.invalid(f"{path}.max", str(most), detail)
-    if "step" not in bounds:
+    if least > most:
+        yield field.invalid(f"{path}.min", str(least), f"must not exceed the max of {most}")
+    if most > total:
+        yield field.invalid(f"{path}.max", str(most), f"must not exceed the capacity of {total}")
+    if default > most:
+        yield field.invalid(f"{path}.default", str(default), f"must not exceed the max of {most}")
+
+
+def _beyond_thousandths(amounts: Mapping[str, Quantity], path: str) -> Iterator[Cause]:
+    """Kubernetes computes a range with a fraction in thousandths, with 64 bits."""
+    for name, each in amounts.items():
+        if abs(each.milli()) > quantity.MAX_INT64 or each.rounded_to_milli() != each:
+            yield field.invalid(f"{path}.{name}", str(each), "value cannot be represented as a milli value")
+
+
+def _steps(amounts: Mapping[str, Quantity], total: Quantity, path: str) -> Iterator[Cause]:
+    least, step = amounts["min"], amounts["step"]
+    if step <= quantity.ZERO:
+        yield field.invalid(f"{path}.step", str(step), "must be greater than zero")
         return
-    step = quantity.parse(bounds["step"])
-    if step < quantity.ZERO:
-        yield field.invalid(f"{path}.step", str(step), "must not be negative")
     if least + step > total:
         yield field.invalid(f"{path}.step", str(step), "one step from min must not exceed the capacity")
-    if step.value() == 0 or any((each.value() - least.value()) % step.value() for each in reachable):
-        yield field.invalid(f"{path}.step", str(step), "must lead from min to the default and to max")
+    is_whole = not _has_fraction(amounts)
+    if unusable := [name for name, each in amounts.items() if is_whole and not _fits_64_bits(each)]:
+        for name in unusable:
+            yield field.invalid(
+                f"{path}.{name}", str(amounts[name]), f"must be from 0 to {quantity.MAX_INT64}"
+            )
+        return
+    for name in ("default", "max"):
+        if name in amounts and (amounts[name].milli() - least.milli()) % step.milli():
+            yield field.invalid(
+                f"{path}.step", str(amounts[name]), f"steps of {step} must lead from min to {name}"
+            )
+
+
+def _has_fraction(amounts: Mapping[str, Quantity]) -> bool:
+    return any(each.amount != each.amount.to_integral_value() for each in amounts.values())
+
+
+def _fits_64_bits(amount: Quantity) -> bool:
+    return 0 <= amount.amount <= quantity.MAX_INT64

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from apimachinery import field, meta
+from apimachinery import field
 from apimachinery.errors import Cause
-from apimachinery.kinds import checks, common
+from apimachinery.kinds import common
 from apimachinery.kinds.common import dig, spec_of
 from apimachinery.kinds.pod.placement import validate_node_selector
 from apimachinery.objects import Object
@@ -44,6 +44,17 @@ def validate(resource: Object) -> Iterator[Cause]:
         yield field.invalid("spec.nodeSelector.nodeSelectorTerms", terms, detail)
     yield from _devices(spec)
     yield from sharing.validate_counter_sets(spec.get("sharedCounters") or (), "spec.sharedCounters")
+
+
+def revalidate(new: Object, old: Object) -> Iterator[Cause]:
+    """A capacity that has not changed stays valid, even if the rules have become stricter."""
+    before = {device.get("name"): device.get("capacity") for device in spec_of(old).get("devices") or ()}
+    unchanged = tuple(
+        f"spec.devices[{at}].capacity["
+        for at, device in enumerate(spec_of(new).get("devices") or ())
+        if before.get(device.get("name")) == device.get("capacity")
+    )
+    return (cause for cause in validate(new) if not cause.field.startswith(unchanged))
 
 
 def validate_update(new: Object, old: Object) -> Iterator[Cause]:
@@ -111,10 +122,7 @@ def _device(device: Mapping[str, Any], path: str) -> Iterator[Cause]:
     taints = device.get("taints") or []
     yield from parts.at_most(f"{path}.taints", taints, MAX_TAINTS)
     for at, taint in enumerate(taints):
-        here = f"{path}.taints[{at}]"
-        yield from common.qualified(f"{here}.key", taint.get("key", ""))
-        yield from checks.each(f"{here}.value", taint.get("value", ""), meta.label_value)
-        yield from common.one_of(f"{here}.effect", taint.get("effect"), parts.EFFECTS)
+        yield from parts.taint(taint, f"{path}.taints[{at}]")
 
 
 def _attribute(value: Mapping[str, Any], path: str) -> Iterator[Cause]:

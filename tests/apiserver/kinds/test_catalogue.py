@@ -72,6 +72,7 @@ apiservices - APIService
 csistoragecapacities - CSIStorageCapacity
 volumeattributesclasses vac VolumeAttributesClass
 deviceclasses - DeviceClass
+devicetaintrules - DeviceTaintRule
 resourceclaims - ResourceClaim
 resourceclaimtemplates - ResourceClaimTemplate
 resourceslices - ResourceSlice

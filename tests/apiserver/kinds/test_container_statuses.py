@@ -53,3 +53,15 @@ def test_the_claim_of_extended_resources(mappings: list[Object], expected: str) 
         )
         == expected
     )
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"), [("claim:g/a", ""), ("claim:g/b", "name Invalid"), ("claim:g", "name Invalid")]
+)
+def test_health_may_name_a_request_of_the_generated_claim(name: str, expected: str) -> None:
+    status = {
+        "extendedResourceClaimStatus": {"resourceClaimName": "g", "requestMappings": [MAPPING]},
+        "containerStatuses": [{"name": "main", **devices(name, HEALTHY)}],
+    }
+    below = "status.containerStatuses[0].allocatedResourcesStatus[0]"
+    assert refused(RUNNING | {"status": status}, RUNNING, below=below, status=True) == expected

@@ -65,9 +65,14 @@ def test_counter_sets(counter_set: Object, expected: str) -> None:
         ({"validValues": [2], "validRange": {"min": 1}}, "Forbidden"),
         ({"validRange": {"min": 2, "max": 8, "step": 3}}, ""),
         ({"validRange": {}}, "validRange.min Required"),
-        ({"validRange": {"min": -1}}, "validRange.min Invalid"),
+        ({"validRange": {"min": -1, "step": 1}}, "validRange.min Invalid"),
+        ({"validRange": {"min": 1, "step": 0}}, "validRange.step Invalid"),
+        ({"validRange": {"min": "500m", "max": "2750m", "step": "750m"}}, ""),
+        ({"validRange": {"min": 1, "step": "300m"}}, "validRange.step Invalid"),
+        ({"validRange": {"min": "1u"}}, "validRange.min Invalid"),
+        ({"validRange": {"min": 1, "max": "1e99", "step": "500m"}}, "validRange.max Invalid"),
         ({"validRange": {"min": 1, "step": -1}}, "validRange.step Invalid"),
-        ({"validRange": {"min": 3}}, "validRange.min Invalid"),
+        ({"validRange": {"min": 3}}, "validRange.default Invalid"),
         ({"validRange": {"min": 1, "max": 9}}, "validRange.max Invalid"),
         ({"validRange": {"min": 1, "step": 2}}, "validRange.step Invalid"),
         ({"validRange": {"min": 2, "step": 7}}, "validRange.step Invalid"),
@@ -82,8 +87,19 @@ def test_request_policies(policy: Object, expected: str) -> None:
 @pytest.mark.parametrize("bound", ["min", "max", "step"])
 @pytest.mark.parametrize("amount", [2**63 - 1, 2**64])
 def test_the_bounds_of_a_range_must_fit_into_64_bits(bound: str, amount: int) -> None:
-    bounds = {"min": "0", bound: str(amount)}
+    bounds = {"min": "0", "step": "1", bound: str(amount)}
     capacity = {"a": {"value": "100E", "requestPolicy": {"default": bounds["min"], "validRange": bounds}}}
     given = resource_slice(devices=[{"name": "a", "allowMultipleAllocations": True, "capacity": capacity}])
     expected = f"validRange.{bound} Invalid" if amount == 2**64 else ""
+    expected = f"validRange.default Invalid, {expected}" if expected and bound == "min" else expected
     assert refused(given, below="spec.devices[0].capacity[a].requestPolicy") == expected
+
+
+def test_a_stored_capacity_stays_valid_until_it_changes() -> None:
+    def with_value(value: int) -> Object:
+        policy = {"default": 2, "validRange": {"min": 1, "step": "300m"}}
+        capacity = {"a": {"value": value, "requestPolicy": policy}}
+        return resource_slice(devices=[{"name": "a", "allowMultipleAllocations": True, "capacity": capacity}])
+
+    assert refused(with_value(8), with_value(8)) == ""
+    assert "step Invalid" in refused(with_value(9), with_value(8))

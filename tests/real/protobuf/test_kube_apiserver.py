@@ -60,11 +60,15 @@ async def served(server: Running, name: str, stored: bytes) -> tuple[Object, byt
 
 def date_taints(obj: Object) -> None:
     """The server gives a device's taint the time of each read, unless it has one."""
-    if obj["kind"] != "ResourceSlice":
-        return
-    for device in obj["spec"].get("devices") or ():
-        for taint in device.get("taints") or ():
-            taint["timeAdded"] = taint.get("timeAdded") or "2026-01-01T00:00:00Z"
+    taints = []
+    if obj["kind"] == "DeviceTaintRule":
+        taints = [obj.setdefault("spec", {}).setdefault("taint", {})]
+    elif obj["kind"] == "ResourceSlice":
+        taints = [
+            taint for device in obj["spec"].get("devices") or () for taint in device.get("taints") or ()
+        ]
+    for taint in taints:
+        taint["timeAdded"] = taint.get("timeAdded") or "2026-01-01T00:00:00Z"
 
 
 @pytest.mark.parametrize("name", KINDS)

@@ -164,9 +164,9 @@
 # -- Our choices.
 
 - why: Our scheduler lacks the features of these fields, so a write warns of them (docs/devices.md).
-  where: (ResourceSlice|DeviceClass) warning
+  where: ResourceSlice warning
   real: none
-  ours: ((extendedResourceName|bindingConditions|bindsToNode|sharedCounters|consumesCounters|perDeviceNodeSelection|allowMultipleAllocations)(, )?)+
+  ours: ((bindingConditions|bindsToNode|sharedCounters|consumesCounters|perDeviceNodeSelection|allowMultipleAllocations)(, )?)+
 - why: The same holds for these fields of a claim.
   where: ResourceClaim(Template)? warning
   real: none

@@ -24,8 +24,8 @@ _PLUGINS = (
 _NEWER_PLUGINS = ",PodResizeValidator"  # the real server does not know it
 # We have these features in every emulated version.
 _GATES = (
-    *("DRAConsumableCapacity", "DRADeviceBindingConditions", "DRADeviceTaints", "DRAExtendedResource"),
-    *("DRAPartitionableDevices", "MutableCSINodeAllocatableCount", "ResourceHealthStatus"),
+    *("DRAConsumableCapacity", "DRADeviceBindingConditions", "DRADeviceTaints"),
+    *("DRAPartitionableDevices", "MutableCSINodeAllocatableCount"),
 )
 
 
