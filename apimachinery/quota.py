@@ -6,9 +6,10 @@ Admission and the quota controller both count with it, so they agree.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import NamedTuple
 
+from apimachinery import extendedresources, podresources, qos, quantity
 from apimachinery import objects as o
-from apimachinery import podresources, qos, quantity
 from apimachinery.objects import AnyObject, Object
 from apimachinery.persistentvolumes import CLASS_ANNOTATION
 from apimachinery.quantity import ZERO, Quantity
@@ -166,8 +167,20 @@ def claim_usage(claim: Object) -> Usage:
     return out
 
 
-def device_usage(claim: Object) -> Usage:
-    """A ResourceClaim counts with the most devices of each class that it can get."""
+class Related(NamedTuple):
+    """Finds the objects that decide what a ResourceClaim adds to the quotas of extended resources."""
+
+    device_class: Callable[[str], AnyObject | None]  # by name
+    pod: Callable[[str, str], AnyObject | None]  # by namespace and name
+    claims: Callable[[str], Iterable[AnyObject]]  # of a namespace
+
+
+def device_usage(claim: Object, now: float, related: Related | None) -> Usage:
+    """A ResourceClaim counts with the most devices of each class that it can get.
+
+    With `related`, they also count for the extended resources of their class. So the quota of such a resource
+    holds whichever way a pod asks for its devices.
+    """
     out = {"count/resourceclaims.resource.k8s.io": ONE}
     for request in o.dig(claim, "spec", "devices", "requests") or ():
         most: Usage = {}
@@ -175,7 +188,42 @@ def device_usage(claim: Object) -> Usage:
             count = MAX_DEVICES if each.get("allocationMode") == "All" else each.get("count", 1)
             most = _largest(most, {f"{each.get('deviceClassName')}{DEVICES_SUFFIX}": quantity.parse(count)})
         out = add(out, most)
-    return out
+    if related is None:
+        return out
+    extended: Usage = {}
+    for name, amount in out.items():
+        device_class = (
+            related.device_class(name.removesuffix(DEVICES_SUFFIX)) if name.endswith(DEVICES_SUFFIX) else None
+        )
+        if device_class is not None and o.spec(device_class).get("extendedResourceName"):
+            extended |= {f"requests.{each}": amount for each in extendedresources.provided_by(device_class)}
+    paid = _paid_by_pod(claim, now, related) if extended else {}
+    return out | {
+        name: amount - paid.get(name, ZERO)
+        for name, amount in extended.items()
+        if amount > paid.get(name, ZERO)
+    }
+
+
+def _paid_by_pod(claim: Object, now: float, related: Related) -> Usage:
+    """The usage of the pod for which the claim was generated, so that its devices do not count twice.
+
+    Anybody can mark a claim as generated, so only one claim of each pod gets that discount: the one in the
+    pod's status, or else the oldest.
+    """
+    owner = extendedresources.owner_of(claim)
+    pod = None if owner is None else related.pod(o.namespace(claim), owner["name"])
+    if owner is None or pod is None or o.uid(pod) != owner["uid"]:
+        return {}
+
+    def rank(each: AnyObject) -> tuple[bool, str, str]:
+        is_unnamed = o.name(each) != extendedresources.claim_name(pod)
+        return is_unnamed, o.meta(each).get("creationTimestamp") or "", o.name(each)
+
+    for other in related.claims(o.namespace(claim)) if rank(claim)[0] else ():
+        if (extendedresources.owner_of(other) or {}).get("uid") == owner["uid"] and rank(other) < rank(claim):
+            return {}
+    return pod_usage(dict(pod), now)
 
 
 def total(objects: Iterable[Object], usage: Callable[[Object], Usage]) -> Usage:

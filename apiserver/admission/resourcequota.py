@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 from weakref import WeakValueDictionary
 
@@ -24,12 +25,14 @@ from apimachinery.quota import ONE, Usage
 from apimachinery.scheme import Kind
 from apiserver.admission.base import Context, Plugin, forbid, is_create
 from apiserver.registry.call import Call
+from componentbase import features
 from componentbase.pacing import paced
 
 LEGACY = COUNTED - {"services.loadbalancers", "services.nodeports"}
 SPECIFIED = ("cpu", "memory")  # containers must state them if a quota limits them
 # Updates that are charged: resource and subresource. An update of a pod can move it into a scope.
 GROWING = frozenset({("services", ""), ("persistentvolumeclaims", ""), ("pods", ""), ("pods", "resize")})
+DEVICE_CLAIMS = "resourceclaims.resource.k8s.io"
 
 COUNTS = 4
 SETTLE_SECONDS = 0.25  # an object charged this long ago and still not stored is not expected any more
@@ -56,6 +59,14 @@ class Counted:
     settled: bool
 
 
+@dataclass(frozen=True, slots=True)
+class Moment:
+    """What an object's usage depends on, other than the object."""
+
+    now: float
+    related: counting.Related | None = None
+
+
 class ResourceQuota(Plugin):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
@@ -77,7 +88,7 @@ class ResourceQuota(Plugin):
         hard = parsed((seen.get("spec") or {}).get("hard"))
         if call.old is None:
             _check_specified(call, seen, hard)
-        if not restrict(requested_usage(call, seen, self.context.registry.settings.now()), hard):
+        if not restrict(requested_usage(call, seen, self._moment()), hard):
             return
         counted: Counted | None = None
         for attempt in range(COUNTS):
@@ -91,11 +102,23 @@ class ResourceQuota(Plugin):
                     await asyncio.sleep(SETTLE_SECONDS)
                 counted = Counted(error.version, await self._count(seen, call.namespace), bool(attempt))
 
+    def _moment(self) -> Moment:
+        context, now = self.context, self.context.registry.settings.now()
+        if not features.enabled("DRAExtendedResource"):
+            return Moment(now)
+
+        def claims(namespace: str) -> Iterable[Object]:
+            entries = context.objects("resource.k8s.io", "resourceclaims").scan(f"{namespace}/")
+            return (entry.decoded() for entry in entries)
+
+        device_class = partial(context.cached, "resource.k8s.io", "deviceclasses", "")
+        return Moment(now, counting.Related(device_class, partial(context.cached, "", "pods"), claims))
+
     async def _swap(self, call: Call, kind: Kind, name: str, counted: Counted | None) -> None:
         """Add the usage of the object to `status.used`. Raises Insufficient if it exceeds the quota."""
 
         async def change(quota: Object) -> Object:
-            return charge(quota, call, counted, self.context.registry.settings.now())
+            return charge(quota, call, counted, self._moment())
 
         written = Call("update", kind, call.namespace, name, call.user, "status", call.dry_run, writer=None)
         with errors.ignoring(errors.is_not_found):
@@ -107,10 +130,10 @@ class ResourceQuota(Plugin):
         hard = parsed((quota.get("spec") or {}).get("hard"))
         await self.context.registry.reader.reach("")
         total: Usage = dict.fromkeys(hard, ZERO)
-        now = self.context.registry.settings.now()
+        moment = self._moment()
         for kind in self._counted(hard):
             async for entry in paced([*self.context.cacher.of(kind).scan(f"{namespace}/")]):
-                total = counting.add(total, restrict(usage_in(quota, kind, entry.decoded(), now), hard))
+                total = counting.add(total, restrict(usage_in(quota, kind, entry.decoded(), moment), hard))
         return total
 
     def _counted(self, hard: Iterable[str]) -> list[Kind]:
@@ -123,16 +146,18 @@ class ResourceQuota(Plugin):
         for name in hard:
             resource = name.removeprefix("count/") if name.startswith("count/") else name.split(".")[0]
             if name.endswith(counting.DEVICES_SUFFIX):
-                resource = "resourceclaims.resource.k8s.io"
+                resource = DEVICE_CLAIMS
             elif name == "requests.storage" or counting.CLASS_SUFFIX in name:
                 resource = "persistentvolumeclaims"
             elif resource not in by_name:
                 resource = "pods"
             out[resource] = by_name[resource]
+            if name.startswith("requests.") and "/" in name and DEVICE_CLAIMS in by_name:
+                out[DEVICE_CLAIMS] = by_name[DEVICE_CLAIMS]  # a class may provide this extended resource
         return list(out.values())
 
 
-def charge(quota: Object, call: Call, counted: Counted | None, now: float) -> Object:
+def charge(quota: Object, call: Call, counted: Counted | None, moment: Moment) -> Object:
     """The quota with the usage of `call` added. Raises Insufficient.
 
     A count replaces the recorded usage only if the quota is still at the version of the count. It also
@@ -141,7 +166,7 @@ def charge(quota: Object, call: Call, counted: Counted | None, now: float) -> Ob
     """
     assert call.obj is not None
     hard = parsed((quota.get("spec") or {}).get("hard"))
-    more, version = restrict(requested_usage(call, quota, now), hard), quota["metadata"]["resourceVersion"]
+    more, version = restrict(requested_usage(call, quota, moment), hard), quota["metadata"]["resourceVersion"]
     status = quota.setdefault("status", {})
     recorded = parsed(status.get("used")) if set(status.get("used") or {}) == set(hard) else None
     fresh = counted is not None and counted.version == version
@@ -179,11 +204,11 @@ def grows(call: Call) -> bool:
     return (call.kind.resource, call.subresource) in GROWING
 
 
-def requested_usage(call: Call, quota: Object, now: float) -> Usage:
+def requested_usage(call: Call, quota: Object, moment: Moment) -> Usage:
     """The usage that a call adds to a quota: all of an object that is new in it, or the increase."""
     assert call.obj is not None
-    usage = usage_in(quota, call.kind, call.obj, now)
-    before = {} if call.old is None else usage_in(quota, call.kind, call.old, now)
+    usage = usage_in(quota, call.kind, call.obj, moment)
+    before = {} if call.old is None else usage_in(quota, call.kind, call.old, moment)
     return {
         name: value - before.get(name, ZERO)
         for name, value in usage.items()
@@ -191,19 +216,19 @@ def requested_usage(call: Call, quota: Object, now: float) -> Usage:
     }
 
 
-def usage_in(quota: Object, kind: Kind, obj: Object, now: float) -> Usage:
+def usage_in(quota: Object, kind: Kind, obj: Object, moment: Moment) -> Usage:
     """The usage of an object, with the names that quotas use. It is empty outside the quota's scopes."""
     if not counting.in_scope(quota, obj, kind.group_resource):
         return {}
     match kind.group_resource:
         case "pods":
-            return counting.pod_usage(obj, now)
+            return counting.pod_usage(obj, moment.now)
         case "services":
             return counting.service_usage(obj)
         case "persistentvolumeclaims":
             return counting.claim_usage(obj)
         case "resourceclaims.resource.k8s.io":
-            return counting.device_usage(obj)
+            return counting.device_usage(obj, moment.now, moment.related)
         case name:
             return {f"count/{name}": ONE, **({name: ONE} if name in LEGACY else {})}
 

@@ -16,7 +16,7 @@ from apimachinery import quota as qu
 from apimachinery.api import ResourceQuota
 from apimachinery.objects import AnyObject, Object
 from apimachinery.quantity import ZERO
-from componentbase import tasks
+from componentbase import features, tasks
 from componentbase.failures import Contained
 from controllers import discovery
 from controllers.runtime import (
@@ -29,6 +29,7 @@ from controllers.runtime import (
 from kubeclient.informer import Handler, Informer
 from kubeclient.resources import (
     CONFIGMAPS,
+    DEVICECLASSES,
     GVR,
     PERSISTENTVOLUMECLAIMS,
     PODS,
@@ -83,7 +84,8 @@ class ResourceQuotaController(Controller):
         self.pods = self._watch_usage(PODS, lambda pod: qu.pod_usage(pod, self.clock.now()))
         self.services = self._watch_usage(SERVICES, qu.service_usage)
         self.claims = self._watch_usage(PERSISTENTVOLUMECLAIMS, qu.claim_usage)
-        self.devices = self._watch_usage(RESOURCECLAIMS, qu.device_usage)
+        self.devices = self._watch_usage(RESOURCECLAIMS, self._device_usage)
+        self._related = self._watch_device_classes() if features.enabled("DRAExtendedResource") else None
         self.counted: dict[str, Informer[Any]] = {
             resource: self._watch_usage(gvr, lambda _: {})
             for resource, gvr in _OBJECTS.items()
@@ -126,7 +128,7 @@ class ResourceQuotaController(Controller):
         if qu.scopes_of(quota):
             return used
         used = qu.add(used, sum_of(SERVICES, self.services, qu.service_usage))
-        used = qu.add(used, sum_of(RESOURCECLAIMS, self.devices, qu.device_usage))
+        used = qu.add(used, sum_of(RESOURCECLAIMS, self.devices, self._device_usage))
         for resource, informer in self.counted.items():
             number = quantity.parse(count_in_namespace(informer, namespace))
             used = qu.add(used, {resource: number, COUNT + resource: number})
@@ -134,6 +136,22 @@ class ResourceQuotaController(Controller):
             if (other := counted(name)) is not None:
                 used[name] = quantity.parse(await self._count(other, namespace))
         return used
+
+    def _device_usage(self, claim: Object) -> qu.Usage:
+        return qu.device_usage(claim, self.clock.now(), self._related)
+
+    def _watch_device_classes(self) -> qu.Related:
+        """A class decides for which extended resource the claims of its devices count."""
+
+        def count_devices_again(_: AnyObject) -> None:
+            for claim in {o.namespace(each): each for each in self.devices.store.list()}.values():
+                self._count_again(claim)
+
+        return qu.Related(
+            self.watch(DEVICECLASSES, count_devices_again).store.get,
+            lambda namespace, name: self.pods.store.get(f"{namespace}/{name}"),
+            lambda namespace: in_namespace(self.devices, namespace),
+        )
 
     async def _count(self, wanted: tuple[str, str], namespace: str) -> int:
         """The number of objects of any other resource; 0 if it is not served.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from apimachinery import quota
+from apimachinery import extendedresources, quota
 from apimachinery.kinds.pod.placement import PREFERRED, REQUIRED
 from apimachinery.objects import Object
 from apimachinery.persistentvolumes import CLASS_ANNOTATION
@@ -104,5 +104,40 @@ def test_a_claim_counts_with_its_larger_size_for_the_annotated_class(allocated: 
 def test_devices_count_with_the_largest_alternative_of_each_request() -> None:
     every = {"exactly": {"deviceClassName": "a", "allocationMode": "All"}}
     some = {"firstAvailable": [{"deviceClassName": "a", "count": count} for count in (3, 2)]}
-    usage = quota.device_usage({"spec": {"devices": {"requests": [every, some]}}})
+    usage = quota.device_usage({"spec": {"devices": {"requests": [every, some]}}}, 0.0, None)
     assert format_amounts(usage)["a.deviceclass.resource.k8s.io/devices"] == "35"
+
+
+def generated(name: str, created: str, pod_uid: str = "p") -> Object:
+    owner = {"kind": "Pod", "name": "p", "uid": pod_uid, "controller": True}
+    metadata = {"name": name, "creationTimestamp": created, "ownerReferences": [owner]}
+    requests = [{"exactly": {"deviceClassName": "gpu", "count": 3}}]
+    marked = metadata | {"annotations": {extendedresources.GENERATED: "true"}}
+    return {"metadata": marked, "spec": {"devices": {"requests": requests}}}
+
+
+@pytest.mark.parametrize(
+    ("claim", "named_by_pod", "expected"),
+    [
+        (generated("early", "2025"), "", "1"),
+        (generated("late", "2027"), "", "3"),
+        (generated("late", "2027"), "late", "1"),
+        (generated("early", "2025"), "other", "3"),
+        (generated("early", "2025"), "deleted", "1"),
+        (generated("early", "2025", pod_uid="former"), "", "3"),
+        ({"spec": generated("", "")["spec"]}, "", "3"),
+    ],
+)
+def test_only_one_claim_of_a_pod_counts_less_by_the_pods_requests(
+    claim: Object, named_by_pod: str, expected: str
+) -> None:
+    device_class = {"metadata": {"name": "gpu"}, "spec": {"extendedResourceName": "example.com/gpu"}}
+    pod = {
+        "metadata": {"uid": "p"},
+        "spec": {"containers": [{"resources": {"requests": {"example.com/gpu": "2"}}}]},
+        "status": {"extendedResourceClaimStatus": {"resourceClaimName": named_by_pod}},
+    }
+    related = quota.Related(lambda _: device_class, lambda *_: pod, lambda _: [generated("other", "2026")])
+    usage = format_amounts(quota.device_usage(claim, 0.0, related))
+    assert usage["requests.example.com/gpu"] == expected
+    assert usage["requests.deviceclass.resource.kubernetes.io/gpu"] == "3"
