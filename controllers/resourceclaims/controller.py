@@ -7,6 +7,7 @@ from typing import ClassVar
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.api import Pod, PodResourceClaim, ResourceClaim, ResourceClaimTemplate
+from apimachinery.resourceclaims import has_claims
 from controllers import pods
 from controllers.resourceclaims import plan as rc
 from controllers.runtime import SETTLE_RETRY, Context, Controller, controlled, ignore_not_found, in_namespace
@@ -131,7 +132,7 @@ class ResourceClaimController(Controller):
     # -- waking up -------------------------------------------------------------------------------------------
 
     def _on_pod(self, pod: Pod) -> None:
-        if not rc.entries(pod):
+        if not has_claims(pod):
             return
         self.queue.add(POD + o.key(pod))
         for name in rc.claims_of(pod):
@@ -152,6 +153,6 @@ class ResourceClaimController(Controller):
 
 
 def _keys_of_claims(pod: Pod) -> list[str]:
-    if not rc.entries(pod):
+    if not has_claims(pod):
         return []
     return [f"{o.namespace(pod)}/{name}" for name in rc.claims_of(pod)]

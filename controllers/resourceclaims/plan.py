@@ -36,7 +36,7 @@ def recorded(pod: Pod) -> Mapping[str, str | None]:
 
 def claims_of(pod: Pod) -> list[str]:
     """The names of all known claims that the pod uses."""
-    return [reference.claim_name for reference in resourceclaims.references(pod) if reference.claim_name]
+    return [reference.claim_name for reference in resourceclaims.all_references(pod) if reference.claim_name]
 
 
 def is_done(pod: Pod) -> bool:

@@ -71,3 +71,50 @@ def test_a_newer_generation_without_the_taint_saves_the_pod() -> None:
             assert not o.is_terminating(fresh(world.api, r.PODS, "p", "default"))
 
     run(scenario())
+
+
+def add_rule(world: World, effect: str, selector: Object | None) -> None:
+    spec = {"deviceSelector": selector, "taint": {"key": "hot", "effect": effect, "timeAdded": world.now()}}
+    world.api.put(r.DEVICETAINTRULES, {"metadata": {"name": "r", "generation": 1}, "spec": spec})
+
+
+def condition_of_rule(world: World) -> str:
+    condition = o.condition(fresh(world.api, r.DEVICETAINTRULES, "r"), "EvictionInProgress")
+    return "{status} {reason}: {message}".format_map(condition)
+
+
+@pytest.mark.parametrize(
+    ("effect", "selector", "first", "last"),
+    [
+        ("NoExecute", {}, "True PodsPendingEviction: 1 pod needs", "False Completed: 1 pod evicted"),
+        ("NoExecute", {"device": "other"}, "False NotStarted", "False NotStarted"),
+        ("NoExecute", None, "False NotStarted", "False NotStarted"),
+        ("NoSchedule", {}, "False OtherEffect", "False OtherEffect"),
+        ("None", {"pool": "n1"}, "1 allocated device selected. 1 pod would be evicted", "False NoEffect"),
+    ],
+)
+def test_a_rule_reports_its_evictions(effect: str, selector: Object | None, first: str, last: str) -> None:
+    async def scenario() -> None:
+        world = with_pod_on_device([TOLERATES | {"tolerationSeconds": 25}])
+        async with world.running(DeviceTaintEvictionController):
+            add_rule(world, effect, selector)
+            await world.pass_time(20, step=5)
+            assert first in condition_of_rule(world)
+            await world.pass_time(30, step=5)
+            assert last in condition_of_rule(world)
+            assert o.is_terminating(fresh(world.api, r.PODS, "p", "default")) == ("Completed" in last)
+
+    run(scenario())
+
+
+def test_the_deletion_of_a_rule_saves_the_pod() -> None:
+    async def scenario() -> None:
+        world = with_pod_on_device([TOLERATES | {"tolerationSeconds": 25}])
+        add_rule(world, "NoExecute", {})
+        async with world.running(DeviceTaintEvictionController):
+            await world.pass_time(10, step=5)
+            world.api.drop(r.DEVICETAINTRULES, "r")
+            await world.pass_time(60, step=5)
+            assert not o.is_terminating(fresh(world.api, r.PODS, "p", "default"))
+
+    run(scenario())
