@@ -91,7 +91,7 @@ class Kubelet(Parts):
         loops: dict[str, Callable[[], Awaitable[None]]] = {
             "events": self.recorder.run,
             "services": self.service_informer.run,
-            "claims": lambda: self.claims.run(self._may_use_devices),
+            "claims": lambda: self.claims.run(self._may_use_devices, self._wake_pod),
         }
         if self.csi is not None:
             loops["storage drivers"] = self.csi.drivers.run
@@ -137,7 +137,9 @@ class Kubelet(Parts):
             if self.node.object:
                 await self.node.report()
 
-        await supervise("device plugins", lambda: self.devices.run(report_if_registered), self.clock)
+        await supervise(
+            "device plugins", lambda: self.devices.run(report_if_registered, self._wake_pod), self.clock
+        )
 
     async def _relieve_pressure(self) -> None:
         await self.eviction_manager.once()

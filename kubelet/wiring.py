@@ -170,7 +170,7 @@ class Parts(ABC):
         )
         self.rates = Rates(self.clock.now())
         self.devices = DeviceManager(self.settings.root, self.clock, self._tasks, self._needs_devices)
-        dra_drivers = Drivers(self.settings.node_name, self.client, self.clock)
+        dra_drivers = Drivers(self.settings.node_name, self.client, self.clock, self._tasks)
         self.claims = self.claim_manager_type(self.settings.root, self.client, dra_drivers)
         self.node = self._make_node_agent()
 
@@ -548,6 +548,8 @@ class Parts(ABC):
             host_ips=self.settings.node_ips,
             runtime_name=self.settings.runtime_name,
             default_handler=lambda: self._handler_features(""),
+            devices=self.devices,
+            claims=self.claims,
         )
 
     def _make_statuses(self) -> StatusManager:

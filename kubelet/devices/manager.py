@@ -18,7 +18,8 @@ import logging
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
-from apimachinery.api import Container, Pod
+from apimachinery import extendedresources
+from apimachinery.api import Container, Pod, ResourceHealth, ResourceStatus
 from apimachinery.kinds.resourcenames import is_extended
 from apimachinery.podresources import is_sidecar
 from componentbase.clock import Clock
@@ -53,7 +54,7 @@ class DeviceManager:
         # Workers run side by side, and a plugin is asked between choosing a device and recording it.
         self._lock = asyncio.Lock()
 
-    async def run(self, report_node: Callable[[], Awaitable[None]]) -> None:
+    async def run(self, report_node: Callable[[], Awaitable[None]], wake_pod: Callable[[str], None]) -> None:
         """Serve the plugins until cancelled. Raises `DeviceError`, OSError."""
         async with self._lock:
             await self._restore_once()
@@ -62,6 +63,8 @@ class DeviceManager:
             while True:
                 await self.registry.changed.wait()
                 self.registry.changed.clear()
+                for uid in {held.pod_uid for held in self._allocations}:
+                    wake_pod(uid)  # its status has the health of its devices
                 try:
                     await self._checkpoint.write(
                         checkpoint.encode(self.registry.resources, self._allocations)
@@ -79,6 +82,22 @@ class DeviceManager:
 
     def allocations_of(self, pod_uid: str, container: str) -> list[Allocation]:
         return [held for held in self._allocations if held.pod_uid == pod_uid and held.container == container]
+
+    def health_of(self, pod_uid: str, container: str) -> list[ResourceStatus]:
+        """What the plugins last reported on the container's devices. As upstream, no report means healthy."""
+        statuses: list[ResourceStatus] = []
+        for held in self.allocations_of(pod_uid, container):
+            resource = self.registry.resources.get(held.resource)
+            known = resource.devices if resource else {}
+            health: list[ResourceHealth] = [
+                {
+                    "resourceID": name,
+                    "health": "Unhealthy" if name in known and known[name].health != "Healthy" else "Healthy",
+                }
+                for name in sorted(held.device_ids)
+            ]
+            statuses.append({"name": held.resource, "resources": health})
+        return statuses
 
     async def allocate_pod(self, pod: Pod) -> None:
         """Give each container the devices that it still lacks. Raises `DeviceError`."""
@@ -108,6 +127,7 @@ class DeviceManager:
     ) -> None:
         uid = pod["metadata"]["uid"]
         done = {held.resource for held in self.allocations_of(uid, container["name"])}
+        done |= extendedresources.from_claim(pod)  # even if a plugin has offered them here before
         for name, count in _extended_limits(container).items():
             resource = self.registry.resources.get(name)
             # An administrator can add a resource to the Node by hand. It is only a number.

@@ -10,27 +10,34 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Sequence
+import math
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
 from google.protobuf.message import Message
-from grpc import ChannelConnectivity
+from grpc import ChannelConnectivity, StatusCode
 from grpc.aio import AioRpcError, UsageError
 
-from componentbase import grpcio
+from componentbase import features, grpcio
 from componentbase.clock import Clock
 from componentbase.csi.pb.registration_pb2 import PluginInfo
+from componentbase.log import V2
+from componentbase.tasks import Background
 from kubeclient.manager.loops import ignore_not_found
 from kubeclient.resources import RESOURCESLICES
 from kubeclient.rest import RestClient
 from kubelet.devices.plugin import DeviceError
+from kubelet.dra.health import UNKNOWN, Health, Reports
 from kubelet.pb import dra_pb2 as pb
+from kubelet.pb import drahealth_pb2 as health_pb
 
 log = logging.getLogger(__name__)
 
 SERVICES = ("v1.DRAPlugin", "v1beta1.DRAPlugin")  # the preferred one first
+HEALTH_SERVICES = ("v1.DRAResourceHealth", "v1alpha1.DRAResourceHealth")
 CALL_TIMEOUT = 45.0  # seconds
+HEALTH_RETRY = 5.0
 CONNECT_TIMEOUT = 2.0
 GRACE = 30.0  # seconds for which the slices outlive their driver, which may only be restarting
 
@@ -41,6 +48,7 @@ class Driver:
     def __init__(self, name: str, endpoint: str, service: str) -> None:
         self.name = name
         self.endpoint = endpoint
+        self.reports = Reports()
         self._service = service
         self._channel = grpcio.connect(endpoint)
 
@@ -59,6 +67,15 @@ class Driver:
         _check_results(
             "NodeUnprepareResources", claims, pb.NodeUnprepareResourcesResponse.FromString(encoded)
         )
+
+    async def watch_health(
+        self, service: str, on_report: Callable[[Sequence[health_pb.DeviceHealth]], None]
+    ) -> None:
+        """Pass on each report, until the driver ends the stream. Raises AioRpcError."""
+        call: Any = self._channel.unary_stream(f"/{service}/NodeWatchResources")
+        with grpcio.keeping_cancellation():
+            async for encoded in call(health_pb.NodeWatchResourcesRequest().SerializeToString()):
+                on_report(health_pb.NodeWatchResourcesResponse.FromString(encoded).devices)
 
     async def is_listening(self) -> bool:
         """A driver that was killed leaves its sockets behind, and so stays registered."""
@@ -111,11 +128,14 @@ def _check_results(
 class Drivers:
     """The registered drivers. During an update, two can have the same name."""
 
-    def __init__(self, node_name: str, client: RestClient, clock: Clock) -> None:
+    def __init__(self, node_name: str, client: RestClient, clock: Clock, tasks: Background) -> None:
+        self.on_health_change: Callable[[str], None] = lambda name: None  # gets the name of the driver
         self._own_slices = f"spec.nodeName={node_name}"
         self._client = client
         self._clock = clock
+        self._tasks = tasks
         self._by_socket: dict[Path, Driver] = {}
+        self._health_watches: dict[Path, asyncio.Task[None]] = {}
         self._unreachable: set[Path] = set()  # the sockets of drivers that did not listen at the last check
         self._left_at: dict[str, float] = {}  # by the name of a driver that may still have slices
         self._has_cleaned_up = False
@@ -134,15 +154,51 @@ class Drivers:
         if not common:
             offered = ", ".join(about.supported_versions) or "no service"
             raise ValueError(f"plugin {about.name} supports {offered}, but {' or '.join(SERVICES)} is needed")
-        self._by_socket[socket] = Driver(about.name, about.endpoint or str(socket), common[0])
+        driver = self._by_socket[socket] = Driver(about.name, about.endpoint or str(socket), common[0])
+        for_health = [service for service in HEALTH_SERVICES if service in about.supported_versions]
+        if for_health and features.enabled("ResourceHealthStatus"):
+            watch = self._follow_health(driver, for_health[0])
+            self._health_watches[socket] = self._tasks.spawn(f"health/{driver.name}", watch)
         log.info("Registered DRA plugin", extra={"driverName": about.name})
 
     async def deregister(self, socket: Path) -> None:
         driver = self._by_socket.pop(socket)
+        if watch := self._health_watches.pop(socket, None):
+            watch.cancel()
         self._unreachable.discard(socket)
         self._left_at.setdefault(driver.name, self._clock.monotonic())
         log.info("Unregistered DRA plugin", extra={"driverName": driver.name})
         await driver.close()
+
+    def health_of(self, name: str, pool: str, device: str) -> Health:
+        """The report of the newest driver of this name that has one."""
+        drivers = (driver for driver in reversed(self._by_socket.values()) if driver.name == name)
+        return next(filter(None, (driver.reports.get(pool, device) for driver in drivers)), UNKNOWN)
+
+    def expire_health(self) -> None:
+        for driver in self._by_socket.values():
+            if driver.reports.expire(self._clock.monotonic()):
+                self.on_health_change(driver.name)
+
+    async def _follow_health(self, driver: Driver, service: str) -> None:
+        """Take in a driver's reports. They count only while its stream is open."""
+
+        def take_report(devices: Sequence[health_pb.DeviceHealth]) -> None:
+            if driver.reports.update(devices, self._clock.monotonic()):
+                self.on_health_change(driver.name)
+
+        while True:
+            try:
+                await driver.watch_health(service, take_report)
+            except AioRpcError as error:
+                fields = {"driverName": driver.name, "err": error.details()}
+                log.log(V2, "WatchResources health stream has ended", extra=fields)
+                if error.code() is StatusCode.UNIMPLEMENTED:
+                    return  # a driver's library offers the service, whether the driver has it or not
+            finally:
+                if driver.reports.expire(math.inf):
+                    self.on_health_change(driver.name)
+            await self._clock.sleep(HEALTH_RETRY)
 
     async def delete_orphaned_slices(self) -> None:
         """Raises the client's errors."""

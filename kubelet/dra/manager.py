@@ -1,7 +1,8 @@
 """Has the drivers prepare a pod's ResourceClaims before its sandbox starts, and unprepare them after its end.
 
 To *prepare* a claim is to make its devices usable, for example by partitioning a GPU. The driver answers with
-names of CDI devices (`cdi.py`), which each container gets for the claims in its `resources.claims`.
+names of CDI devices (`cdi.py`), which each container gets for the claims in its `resources.claims`,
+and for the extended resources that the pod's status maps to requests of a generated claim.
 
 Invariants:
 - A claim is in the checkpoint before any driver hears of it, and until all have unprepared it.
@@ -20,14 +21,16 @@ import contextlib
 import logging
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from pathlib import Path
+from typing import NamedTuple
 from weakref import WeakValueDictionary
 
+from apimachinery import extendedresources, resourceclaims
 from apimachinery import objects as o
-from apimachinery import resourceclaims
-from apimachinery.api import Pod, ResourceClaim
+from apimachinery.api import Pod, ResourceClaim, ResourceHealth, ResourceStatus
 from apimachinery.errors import StatusError
 from apimachinery.objects import AnyObject
 from apimachinery.resourceclaims import Reference, UnusableClaim
+from componentbase import features
 from componentbase.log import V2
 from componentbase.tasks import forever
 from kubeclient.resources import RESOURCECLAIMS
@@ -57,10 +60,22 @@ class ClaimManager:
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._is_restored = False
 
-    async def run(self, may_use_devices: Callable[[str], bool]) -> None:
-        """Clean up after drivers and pods that have gone, until cancelled. The function takes a pod's uid."""
+    async def run(self, may_use_devices: Callable[[str], bool], wake_pod: Callable[[str], None]) -> None:
+        """Clean up after drivers and pods that have gone, until cancelled. The functions take a pod's uid."""
 
-        async def unprepare_orphans() -> None:
+        def wake_pods_of(driver: str) -> None:
+            for uid in {
+                uid
+                for record in self._records.values()
+                if driver in record.drivers
+                for uid in record.pod_uids
+            }:
+                wake_pod(uid)
+
+        self.drivers.on_health_change = wake_pods_of
+
+        async def remove_outdated() -> None:
+            self.drivers.expire_health()
             await self._restore_once()
             for uid in {uid for record in self._records.values() for uid in record.pod_uids}:
                 try:
@@ -71,7 +86,7 @@ class ClaimManager:
 
         async with asyncio.TaskGroup() as group:
             for name, step in (
-                ("claims", unprepare_orphans),
+                ("claims", remove_outdated),
                 ("slices", self.drivers.delete_orphaned_slices),
             ):
                 group.create_task(forever(f"orphaned {name}", step, CLEAN_UP_PERIOD, on_beat=True), name=name)
@@ -103,7 +118,7 @@ class ClaimManager:
     async def prepare_pod(self, pod: Pod) -> None:
         """Prepare all claims of the pod, also those that no container names, such as for a network."""
         # All are checked first, so that nothing is prepared for a pod that cannot start.
-        wanted = [await self._fetch_claim(pod, reference) for reference in resourceclaims.references(pod)]
+        wanted = [await self._fetch_claim(pod, reference) for reference in resourceclaims.all_references(pod)]
         if not wanted:
             return
         await self._restore_once()
@@ -163,11 +178,11 @@ class ClaimManager:
 
     async def cdi_ids_of(self, pod: Pod, container: AnyObject) -> list[str]:
         """The container's CDI devices. For a restart, this needs neither the API nor the drivers."""
-        if not o.dig(container, "resources", "claims"):
+        if not _uses(pod, container):
             return []
         await self._restore_once()
         prepared = {record.name for record in self._records_of(o.uid(pod)) if record.devices is not None}
-        if any(reference.claim_name not in prepared for reference in resourceclaims.references(pod)):
+        if any(reference.claim_name not in prepared for reference in resourceclaims.all_references(pod)):
             await self.prepare_pod(pod)  # the sandbox is older than the checkpoint
         cdi_ids: list[str] = []
         for _, devices in self.devices_of(pod, container):
@@ -177,16 +192,42 @@ class ClaimManager:
 
     def devices_of(self, pod: AnyObject, container: AnyObject) -> Iterator[tuple[str, list[PreparedDevice]]]:
         """For each of the container's prepared claims, its name and the devices that the container gets."""
-        claim_names = {reference.entry: reference.claim_name for reference in resourceclaims.references(pod)}
+        return ((use.claim, devices) for use, devices in self._prepared_for(pod, container))
+
+    def health_of(self, pod: AnyObject, container: AnyObject) -> list[ResourceStatus]:
+        """What the drivers report on the devices of each of the container's `resources.claims`."""
+        statuses: list[ResourceStatus] = []
+        for use, devices in self._prepared_for(pod, container):
+            by_id = {entry["resourceID"]: entry for entry in map(self._health_of_device, devices)}
+            if by_id and use.status_name:
+                statuses.append({"name": use.status_name, "resources": list(by_id.values())})
+        return statuses
+
+    def _health_of_device(self, device: PreparedDevice) -> ResourceHealth:
+        health = self.drivers.health_of(device.driver, device.pool, device.name)
+        name = device.cdi_ids[0] if device.cdi_ids else f"{device.driver}/{device.pool}/{device.name}"
+        entry: ResourceHealth = {"resourceID": name, "health": health.state}
+        if health.message and features.enabled("ResourceHealthStatusMessage"):
+            entry["message"] = health.message
+        return entry
+
+    def _prepared_for(
+        self, pod: AnyObject, container: AnyObject
+    ) -> Iterator[tuple[_Use, list[PreparedDevice]]]:
         records = {record.name: record for record in self._records_of(o.uid(pod))}
-        for used in o.dig(container, "resources", "claims") or ():
-            record = records.get(claim_names.get(used["name"], ""))
+        for use in _uses(pod, container):
+            record = records.get(use.claim)
             if record is None or record.devices is None:
                 continue
-            devices = record.devices
-            if request := used.get("request"):
-                devices = [device for device in devices if not device.requests or request in device.requests]
-            yield record.name, devices
+            wanted = set(use.requests)
+            yield (
+                use,
+                [
+                    each
+                    for each in record.devices
+                    if not (wanted and each.requests) or wanted & {*each.requests}
+                ],
+            )
 
     def _records_of(self, pod_uid: str) -> list[ClaimRecord]:
         return [record for record in self._records.values() if pod_uid in record.pod_uids]
@@ -194,7 +235,7 @@ class ClaimManager:
     # -- after the pod has ended -----------------------------------------------------------------------------
 
     async def unprepare_pod(self, pod: Pod) -> None:
-        if pod["spec"].get("resourceClaims"):
+        if resourceclaims.has_claims(pod):
             await self._restore_once()
             await self._release_claims(o.uid(pod))
 
@@ -214,6 +255,28 @@ class ClaimManager:
         for record in records:
             del self._records[record.uid]
             log.log(V2, "Unprepared claim", extra={"claim": _key_of(record)})
+
+
+class _Use(NamedTuple):
+    """A claim of which a container gets devices."""
+
+    claim: str
+    requests: list[str]  # none means all
+    status_name: str  # in `allocatedResourcesStatus`; "" for a generated claim, which upstream omits there
+
+
+def _uses(pod: AnyObject, container: AnyObject) -> list[_Use]:
+    uses = []
+    for used in o.dig(container, "resources", "claims") or ():
+        names = {reference.entry: reference.claim_name for reference in resourceclaims.references(pod)}
+        requests = [used["request"]] if used.get("request") else []
+        uses.append(
+            _Use(names.get(used["name"], ""), requests, "claim:" + "/".join([used["name"], *requests]))
+        )
+    mappings = extendedresources.mappings(pod)
+    if requests := [each["requestName"] for each in mappings if each["containerName"] == container["name"]]:
+        uses.append(_Use(extendedresources.claim_name(pod), requests, ""))
+    return uses
 
 
 def _key_of(record: ClaimRecord) -> str:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any, NamedTuple
 
-from apimachinery import quantity
+from apimachinery import extendedresources, quantity
 from apimachinery.podresources import (
     HUGE_PAGES,
     Amounts,
@@ -276,6 +276,8 @@ def insufficient(
     in_use: Amounts = {}
     for other in held:
         add_to(in_use, pod_requests(other["spec"]))
+    for name in extendedresources.from_claim(pod):
+        requested.pop(name, None)
     # An extended resource that the node does not list may belong to the whole cluster.
     further = sorted(
         name for name in requested if name.startswith(HUGE_PAGES) or ("/" in name and name in allocatable)

@@ -13,10 +13,14 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from apimachinery.api import Pod, PodStatus
+from apimachinery.resourceclaims import has_claims
+from componentbase import features
 from componentbase.clock import Clock
 from componentbase.log import V2
 from kubelet.base import metrics
 from kubelet.cri.interface import Handler
+from kubelet.devices.manager import DeviceManager
+from kubelet.dra.manager import ClaimManager
 from kubelet.pods.facts import Facts
 from kubelet.pods.lifecycle import NODE_SHUTDOWN, TERMINAL_PHASES, Deletion, WorkerState
 from kubelet.pods.lost import with_lost
@@ -40,6 +44,8 @@ class StatusReporter:
     statuses: StatusManager
     probes: Probes
     resizer: Resizer
+    devices: DeviceManager
+    claims: ClaimManager
     clock: Clock
     host_ips: tuple[str, ...]
     runtime_name: str
@@ -57,6 +63,8 @@ class StatusReporter:
 
         pod: Pod = {**work.pod, "status": previous}
         status = compute_pod_status(pod, self.complete_view(work, view), self._collect_facts(work, view))
+        if features.enabled("ResourceHealthStatus"):
+            self._add_device_health(work.pod, status)
         if work.deletion is not Deletion.DONE:
             self.statuses.set_status(work.pod, _status_for_api(work, status, previous, view))
         elif is_static(work.pod):
@@ -92,6 +100,16 @@ class StatusReporter:
             runtime_name=self.runtime_name,
             recursive_read_only=self.default_handler().recursive_read_only,
         )
+
+    def _add_device_health(self, pod: Pod, status: PodStatus) -> None:
+        """As upstream, init containers get no such report."""
+        containers = {container["name"]: container for container in pod["spec"]["containers"]}
+        entries = status.get("containerStatuses") or []
+        for position, entry in enumerate(entries):
+            health = self.devices.health_of(pod["metadata"]["uid"], entry["name"])
+            health += self.claims.health_of(pod, containers[entry["name"]])
+            if health:
+                entries[position] = {**entry, "allocatedResourcesStatus": health}
 
     def _record_startup(self, work: Work, status: PodStatus) -> None:
         """Measure the time from the admission until the pod is no longer Pending."""
@@ -131,7 +149,7 @@ def _awaits_termination(work: Work, status: PodStatus) -> bool:
     """True if the terminal phase must wait for the worker's termination, although no container runs."""
     if work.state is WorkerState.TERMINATED:
         return False
-    if work.pod["spec"].get("resourceClaims"):
+    if has_claims(work.pod):
         # Only then have the drivers unprepared the claims.
         return True
     # Only then does a container that still waits in a failed pod get its last state, ContainerStatusUnknown.

@@ -18,6 +18,7 @@ from componentbase.csi.pb import registration_pb2 as registration
 from componentbase.csi.pb.registration_pb2_grpc import add_RegistrationServicer_to_server
 from componentbase.grpcio import connect
 from kubelet.pb import dra_pb2 as pb
+from kubelet.pb import drahealth_pb2 as health_pb
 from kubelet.pb.dra_pb2_grpc import add_DRAPluginServicer_to_server
 
 NAME = "gpu.example.com"
@@ -29,6 +30,8 @@ class Driver:
         self.socket = root / "plugins_registry" / "gpu.sock"
         self.cdi = cdi
         self.service = service
+        self.health_service = ""
+        self.health_reports: asyncio.Queue[dict[str, Any] | None] = asyncio.Queue()  # None ends the stream
         self.calls: list[str] = []
         self.batch_sizes: list[int] = []
         self.error = ""
@@ -44,6 +47,10 @@ class Driver:
             server = grpc.aio.server()
             add_RegistrationServicer_to_server(self, server)
             add_DRAPluginServicer_to_server(self, server)
+            methods = {"NodeWatchResources": grpc.unary_stream_rpc_method_handler(self._watch_health)}
+            server.add_generic_rpc_handlers(
+                [grpc.method_handlers_generic_handler(self.health_service, methods)]
+            )
             server.add_insecure_port(f"unix:{self.socket}")
             await server.start()
             try:
@@ -53,7 +60,13 @@ class Driver:
                 await server.stop(None)
 
     async def GetInfo(self, request: Any, context: Any) -> Any:
-        return registration.PluginInfo(type="DRAPlugin", name=NAME, supported_versions=[self.service])
+        services = filter(None, (self.service, self.health_service))
+        return registration.PluginInfo(type="DRAPlugin", name=NAME, supported_versions=services)
+
+    async def _watch_health(self, request: Any, context: Any) -> Any:
+        while report := await self.health_reports.get():
+            devices = [{"device": {"device_name": "a"}, **report}]
+            yield health_pb.NodeWatchResourcesResponse(devices=devices).SerializeToString()
 
     async def NotifyRegistrationStatus(self, request: Any, context: Any) -> Any:
         self.verdicts.put_nowait(request.error)

@@ -77,6 +77,26 @@ def test_a_container_gets_what_the_plugin_names() -> None:
     play(scenario)
 
 
+def test_the_pods_status_follows_the_health_of_its_devices() -> None:
+    async def scenario(world: World) -> None:
+        def shown() -> list[Any]:
+            (resource,) = world.status("p")["containerStatuses"][0]["allocatedResourcesStatus"]
+            return [
+                resource["name"],
+                *(f"{each['resourceID']} {each['health']}" for each in resource["resources"]),
+            ]
+
+        async with Plugin(world.root, "abc").registered() as plugin:
+            await until_node_has(world, 3, 3)
+            await run_pod(world, "p", 2)
+            assert shown() == [RESOURCE, "a Healthy", "b Healthy"]
+            plugin.health["b"] = "Unhealthy"
+            plugin.changed.set()
+            await world.api.until(lambda: shown() == [RESOURCE, "a Healthy", "b Unhealthy"])
+
+    play(scenario)
+
+
 def test_a_device_has_one_pod_at_a_time() -> None:
     async def scenario(world: World) -> None:
         async with Plugin(world.root, "abc", get_preferred_allocation_available=True).registered():

@@ -14,16 +14,18 @@ import pytest
 from componentbase import grpcio
 from componentbase.clock import RealClock
 from componentbase.csi.pb.registration_pb2 import PluginInfo
+from componentbase.tasks import Background
 from kubelet import agent
 from kubelet.base import pluginmanager
 from kubelet.cri.client import cdi_in
 from kubelet.devices.plugin import DeviceError
-from kubelet.dra import cdi, checkpoint, drivers, manager
+from kubelet.dra import cdi, checkpoint, drivers, health, manager
+from kubelet.pb.drahealth_pb2 import DeviceHealth
 from kubelet.server.podresources import resources_of
 from kubelet.sync import work
 from tests.kubelet.builders import container
 from tests.kubelet.dradriver import KIND, NAME, Driver
-from tests.kubelet.world import World
+from tests.kubelet.world import NODE, World
 from tests.support.sockets import short_folder
 
 pytestmark = pytest.mark.medium
@@ -52,15 +54,20 @@ def play(scenario: Callable[[World, Driver], Awaitable[None]], *, runtime_has_cd
             asyncio.run(world.play(lambda _: scenario(world, driver)))
 
 
-async def add_pod(
-    world: World, name: str, restart_policy: str = "Always", claim_uid: str = "u", **used: str
-) -> dict[str, Any]:
-    """Its container has its name. The claim is reserved for the pods `p` and `q`."""
+async def add_claim(world: World, uid: str) -> None:
+    """It is reserved for the pods `p` and `q`."""
     status = {
         "allocation": {"devices": {"results": [{"driver": NAME}]}},
         "reservedFor": [{"uid": "p"}, {"uid": "q"}],
     }
-    await world.api.write(CLAIM, {"metadata": {"name": "shared", "uid": claim_uid}, "status": status})
+    await world.api.write(CLAIM, {"metadata": {"name": "shared", "uid": uid}, "status": status})
+
+
+async def add_pod(
+    world: World, name: str, restart_policy: str = "Always", claim_uid: str = "u", **used: str
+) -> dict[str, Any]:
+    """Its container has its name."""
+    await add_claim(world, claim_uid)
     spec = {
         "nodeName": "worker-0",
         "restartPolicy": restart_policy,
@@ -104,6 +111,75 @@ def test_a_shared_claim_is_prepared_for_the_first_pod_and_unprepared_after_the_l
             assert driver.calls == ["prepare shared", "unprepare shared"]
 
     play(scenario)
+
+
+def test_a_generated_claim_provides_extended_resources() -> None:
+    async def scenario(world: World, driver: Driver) -> None:
+        await world.api.until(lambda: NODE in world.api.objects)
+        node = world.api.objects[NODE]
+        node["status"]["capacity"][KIND] = "0"  # as a removed device plugin leaves it
+        await world.api.write(NODE, node)
+        await world.kubelet.node.refresh()
+        await add_claim(world, "u")
+        amounts = {"requests": {KIND: "1"}, "limits": {KIND: "1"}}
+        spec = {"nodeName": "worker-0", "containers": [container("p", resources=amounts), container("other")]}
+        mapping = {"containerName": "p", "resourceName": KIND, "requestName": "b"}
+        status = {
+            "extendedResourceClaimStatus": {"resourceClaimName": "shared", "requestMappings": [mapping]}
+        }
+        world.kubelet.devices.registry.expect_plugins([KIND])
+        async with driver.serving():
+            pod = {
+                "metadata": {"name": "p", "namespace": "default", "uid": "p"},
+                "spec": spec,
+                "status": status,
+            }
+            await world.api.write("/api/v1/namespaces/default/pods/p", pod)
+            assert (await devices_of(world, "p"), await devices_of(world, "other")) == (["b"], [])
+            await delete(world, "p")
+            assert driver.calls == ["prepare shared", "unprepare shared"]
+
+    play(scenario)
+
+
+@pytest.mark.parametrize("service", drivers.HEALTH_SERVICES)
+def test_the_status_follows_the_health_that_the_driver_reports(
+    service: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(drivers, "HEALTH_RETRY", 0.01)
+
+    async def until_shown(world: World, **entry: str) -> None:
+        expected = [{"name": "claim:gpu/a", "resources": [{"resourceID": f"{KIND}=u-a", **entry}]}]
+        await world.api.until(
+            lambda: world.status("p")["containerStatuses"][0].get("allocatedResourcesStatus") == expected
+        )
+
+    async def scenario(world: World, driver: Driver) -> None:
+        driver.health_service = service
+        async with driver.serving():
+            await add_pod(world, "p", request="a")
+            await world.until_ready("p")
+            await until_shown(world, health="Unknown")
+            driver.health_reports.put_nowait({"health": "UNHEALTHY", "message": "too hot"})
+            await until_shown(world, health="Unhealthy", message="too hot")
+            driver.health_reports.put_nowait(None)
+            await until_shown(world, health="Unknown")
+            driver.health_reports.put_nowait({"health": "HEALTHY"})
+            await until_shown(world, health="Healthy")
+            monkeypatch.setattr(health, "DEFAULT_TIMEOUT", 0.0)
+            driver.health_reports.put_nowait({"health": "HEALTHY"})
+            await until_shown(world, health="Unknown")
+
+    play(scenario)
+
+
+@pytest.mark.parametrize(("given", "seconds"), [(0, 30), (-1, 30), (5, 5)])
+def test_a_health_report_expires_and_fits_into_the_api(given: int, seconds: int) -> None:
+    reports = health.Reports()
+    report = DeviceHealth(health="UNHEALTHY", health_check_timeout_seconds=given, message="é" * 600)
+    assert [reports.update([report], 100.0) for _ in range(2)] == [True, False]
+    assert reports.get("", "") == ("Unhealthy", "é" * 510 + "...")
+    assert [reports.expire(100.0 + seconds + late) for late in (-1, 0, 1)] == [False, True, False]
 
 
 def test_a_pod_waits_for_its_reservation_and_its_driver() -> None:
@@ -269,7 +345,7 @@ def test_an_unknown_service_is_refused_by_name() -> None:
 
 def test_slices_are_deleted_only_for_drivers_that_stay_away(monkeypatch: pytest.MonkeyPatch) -> None:
     client = mock.AsyncMock()
-    known = drivers.Drivers("n", client, RealClock())
+    known = drivers.Drivers("n", client, RealClock(), Background("test"))
 
     async def deleted() -> list[str]:
         client.reset_mock()
