@@ -32,6 +32,7 @@ from kubeclient.resources import (
     CSINODES,
     CSISTORAGECAPACITIES,
     DEVICECLASSES,
+    DEVICETAINTRULES,
     NAMESPACES,
     NODES,
     PERSISTENTVOLUMECLAIMS,
@@ -223,6 +224,8 @@ def _watch(client: RestClient, cluster: Cluster) -> InformerFactory:
 def _watch_devices(factory: InformerFactory, devices: Inventory) -> None:
     _follow(factory.informer(DEVICECLASSES), devices.set_class, devices.delete_class)
     _follow(factory.informer(RESOURCESLICES), devices.set_slice, devices.delete_slice)
+    if features.enabled("DRADeviceTaintRules"):
+        _follow(factory.informer(DEVICETAINTRULES), devices.set_taint_rule, devices.delete_taint_rule)
     claims = factory.informer(RESOURCECLAIMS)
     _follow(claims, devices.set_claim, devices.delete_claim)
     claims.add_handler(

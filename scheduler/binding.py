@@ -24,14 +24,16 @@ import asyncio
 import contextlib
 import enum
 from collections.abc import Awaitable, Callable, Iterator
+from http import HTTPStatus
 from typing import Any
 
-from apimachinery import errors
+from apimachinery import errors, objects
 from apimachinery.api import Binding
 from apimachinery.objects import AnyObject, Object
 from componentbase import features
+from kubeclient.http1.message import NotSent
 from kubeclient.resources import PODS
-from kubeclient.rest import ConnectionFailed, RestClient
+from kubeclient.rest import MERGE, ConnectionFailed, RestClient
 from scheduler.cluster import Cluster
 from scheduler.columns import Columns
 from scheduler.framework import Plugin, PluginError, Profile
@@ -40,6 +42,9 @@ from scheduler.podinfo import PodInfo
 from scheduler.report import Reporter
 
 BIND_TIMEOUT = 30.0
+# Seconds before each repetition of a binding. A brief fault of the API then does not cost the pod its node.
+BIND_RETRY_DELAYS = (0.01, 0.05, 0.25)
+_TRANSIENT_CODES = (HTTPStatus.INTERNAL_SERVER_ERROR, HTTPStatus.SERVICE_UNAVAILABLE)
 # Enough for etcd to combine the fsyncs of several bindings; more would only wait in the apiserver.
 MAX_BINDINGS = 32
 STALLED = 1.0  # seconds in which no slot was freed, after which the attempts that hold them no longer count
@@ -199,7 +204,30 @@ class PluginHandle:
             "target": {"kind": "Node", "name": node},
         }
         async with self._client.within(BIND_TIMEOUT):
-            await self._client.create(PODS, binding, pod.namespace, name=pod.name, subresource="binding")
+            for delay in (*BIND_RETRY_DELAYS, None):
+                try:
+                    await self._client.create(
+                        PODS, binding, pod.namespace, name=pod.name, subresource="binding"
+                    )
+                    return
+                except (errors.StatusError, NotSent) as error:
+                    is_transient = not isinstance(error, errors.StatusError) or error.code in _TRANSIENT_CODES
+                    if delay is None or not is_transient:
+                        raise
+                    await asyncio.sleep(delay)
+
+    async def create(self, gvr: Any, obj: AnyObject) -> Object:
+        """Create an object in the apiserver, with a deadline."""
+        async with self._client.within(BIND_TIMEOUT):
+            return await self._client.create(gvr, obj, objects.namespace(obj))
+
+    async def patch_pod_status(self, pod: PodInfo, status: AnyObject) -> None:
+        """Set fields of a pod's status in the apiserver, with a deadline."""
+        body = {"metadata": {"uid": pod.uid}, "status": status}
+        async with self._client.within(BIND_TIMEOUT):
+            await self._client.patch(
+                PODS, pod.name, body, pod.namespace, content_type=MERGE, subresource="status"
+            )
 
     async def get(self, gvr: Any, name: str, namespace: str | None = None) -> Object:
         """Read an object from the apiserver, with a deadline."""

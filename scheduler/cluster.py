@@ -94,6 +94,7 @@ class Cluster:
         self._nominations: dict[str, tuple[PodInfo, str]] = {}  # the pod and its node, by the pod's key
         self.on_change: Callable[[ClusterEvent], None] = lambda event: None  # wakes the scheduling loop
         columns.devices.on_change = self._announce_devices
+        columns.devices.on_class_change = self._announce_device_class
         columns.devices.on_claim_change = self._announce_resource_claim
 
     def _announce(self, event: ClusterEvent, cause: str) -> None:
@@ -109,6 +110,11 @@ class Cluster:
         """The inventory of devices has its own handlers, and reports here what may help a pod."""
         self._announce(ClusterEvent.DEVICES, f"resource.k8s.io/{cause}")
 
+    def _announce_device_class(self, cause: str) -> None:
+        """Cached results end, because a node may now get an extended resource from a class, or no longer."""
+        self.columns.journal.note_all()
+        self._announce(ClusterEvent.DEVICES | ClusterEvent.DEVICE_CLASSES, f"resource.k8s.io/{cause}")
+
     def _announce_resource_claim(self, cause: str, key: str) -> None:
         """Wake only the pods of this claim. Others would fail again, and their back-off would grow."""
 
@@ -116,7 +122,7 @@ class Cluster:
             return any(f"{pod.namespace}/{reference.claim_name}" == key for reference in pod.devices)
 
         self.queue.wake_pods(ClusterEvent.DEVICES, f"resource.k8s.io/{cause}", only=uses_claim)
-        self.on_change(NOTHING)
+        self.on_change(ClusterEvent.DEVICES)
 
     # -- the scheduler's own decisions -----------------------------------------------------------------------
 

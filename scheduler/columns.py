@@ -71,6 +71,11 @@ class Journal:
             self._base += _JOURNAL // 2
         self._rows.append(row)
 
+    def note_all(self) -> None:
+        """Make every reader check all rows."""
+        self._base = self.position + 1
+        self._rows.clear()
+
     def since(self, position: int) -> list[int] | None:
         """The rows changed after `position`, each once; None when the journal no longer goes back so far."""
         if position < self._base:

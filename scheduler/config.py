@@ -37,7 +37,7 @@ _NO_EFFECT = {
 }
 _PLUGIN_LIST = [{"name": str, "weight": int}]
 # The extension points for groups of pods. kube-scheduler writes them into every profile, even if empty.
-_GROUP_POINTS = ("placementGenerate", "placementScore")
+_GROUP_POINTS = ("placementGenerate", "placementScore", "podGroupPostFilter")
 _PROFILE = {
     "schedulerName": str,
     "percentageOfNodesToScore": int,
@@ -74,12 +74,13 @@ _IDLE_POINTS: Mapping[str, Collection[str]] = {
     "DefaultPreemption": ("preEnqueue",),
     "InterPodAffinity": ("preFilter", "preScore"),
     "NodeDeclaredFeatures": ("preFilter",),
+    "NodeName": ("preFilter",),
     "NodePorts": ("preFilter",),
     "NodeResourcesFit": ("preFilter", "preScore"),
+    "NodeUnschedulable": ("preFilter",),
     "NodeVolumeLimits": ("preFilter",),
     "PodTopologySpread": ("preFilter",),
-    "TaintToleration": ("preScore",),
-    "VolumeBinding": ("preScore", "score"),
+    "TaintToleration": ("preFilter", "preScore"),
 }
 
 

@@ -56,7 +56,8 @@ class ClusterEvent(Flag):
     POD_PLACED = auto()  # a pod was bound, or a bound one has changed
     NAMESPACE_LABELS = auto()
     VOLUMES = auto()  # any object of storage
-    DEVICES = auto()  # a ResourceClaim, ResourceSlice or DeviceClass
+    DEVICES = auto()  # any object of dynamic resource allocation
+    DEVICE_CLASSES = auto()  # a class can provide an extended resource
     NODE_CHANGED = NODE_ADDED | NODE_ALLOCATABLE | NODE_LABELS | NODE_TAINTS
 
 
@@ -224,6 +225,7 @@ class Outcome:
     lowered: tuple[PodInfo, ...] = ()  # less important pods that lose this nominated node
     waits: bool = False  # the pod did not look for victims, so it keeps its nominated node
     changed_claim: ResourceClaim | None = None  # to be written: it gives up its devices, or the pod
+    leftover_claim: ResourceClaim | None = None  # to be deleted: a failed binding has generated it
 
 
 class PostFilter(Plugin, Protocol):
@@ -255,13 +257,19 @@ class Handle(Protocol):
     async def get(self, gvr: Any, name: str, namespace: str | None = None) -> Any:
         """Read the newest version of an object. `gvr` is a constant of `kubeclient.resources`."""
 
+    async def create(self, gvr: Any, obj: AnyObject) -> Any:
+        """Create an object in the namespace that it names. Returns it as it is stored."""
+
+    async def patch_pod_status(self, pod: PodInfo, status: AnyObject) -> None:
+        """Set these fields of the pod's status."""
+
     async def update(self, gvr: Any, obj: AnyObject, subresource: str | None = None) -> Any:
         """Replace an object, or its "status". Returns it as it is stored."""
 
     async def changed(self, pod: PodInfo, ready: Callable[[], bool], seconds: float) -> None:
         """Wait until `ready()` is true, without holding up other pods. Raises TimeoutError.
 
-        It is checked after every change of nodes and volumes. The binding cycle stops if the pod is deleted.
+        It is checked after every change of nodes, volumes and devices. The pod's deletion stops the cycle.
         """
 
 

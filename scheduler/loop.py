@@ -266,6 +266,9 @@ class SchedulingLoop:
             self._retry_parked_pod(queued)
         if plan.changed_claim is not None:
             await self._release_claim(queued, plan.changed_claim)
+        if plan.leftover_claim is not None:
+            await self._reporter.delete_leftover_claim(pod, plan.leftover_claim)
+            self._retry_parked_pod(queued)
 
     def _run_post_filter_plugins(self, profile: Profile, pod: PodInfo, decision: Decision) -> Outcome:
         """Run the PostFilter plugins and return the first plan that makes room for the pod.
@@ -276,7 +279,7 @@ class SchedulingLoop:
         nodes = self._cluster.columns
         messages = []
         keeps_nomination = False
-        changed_claim = None
+        changed_claim = leftover_claim = None
         for plugin in profile.post_filters:
             if isinstance(plugin, DefaultPreemption):
                 metrics.PREEMPTIONS.inc()
@@ -290,10 +293,15 @@ class SchedulingLoop:
                 messages.append(outcome.message)
             if outcome.waits:
                 keeps_nomination = True  # an earlier preemption may still succeed
-            if outcome.changed_claim is not None:
-                changed_claim = outcome.changed_claim
+            changed_claim = outcome.changed_claim or changed_claim
+            leftover_claim = outcome.leftover_claim or leftover_claim
         stopwatch.finish("PostFilter", Status.UNSCHEDULABLE)
-        return Outcome(", ".join(messages), waits=keeps_nomination, changed_claim=changed_claim)
+        return Outcome(
+            ", ".join(messages),
+            waits=keeps_nomination,
+            changed_claim=changed_claim,
+            leftover_claim=leftover_claim,
+        )
 
     async def _preempt(self, queued: QueuedPod, plan: Outcome, message: str, wakes_on: ClusterEvent) -> None:
         """Evict the preemption victims, and then park the pod.
@@ -321,7 +329,7 @@ class SchedulingLoop:
     def _retry_parked_pod(self, queued: QueuedPod) -> None:
         """Retry an unschedulable pod after its back-off, instead of waiting for a cluster event.
 
-        This is used after a failed API write, when the event that the pod waits for would never come.
+        This is used when the event that the pod waits for may never come, as after a failed API write.
         """
         if queued.place is Place.UNSCHEDULABLE:
             self._queue.retry_after_backoff(queued)

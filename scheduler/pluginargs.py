@@ -12,6 +12,7 @@ from typing import Any, cast
 from apimachinery import meta, selectors
 from apimachinery.api import TopologySpreadConstraint
 from apimachinery.kinds.pod.placement import validate_node_term
+from componentbase import features
 from componentbase.flags import parse_duration
 from scheduler.constraints import Spread, compile_node_selector, compile_preferences, compile_spread
 from scheduler.framework import Plugin
@@ -28,7 +29,7 @@ from scheduler.plugins.resources_fit import (
     most_allocated,
 )
 from scheduler.plugins.topology_spread import SYSTEM_DEFAULTS, TopologySpread
-from scheduler.plugins.volume_binding import VolumeBinding
+from scheduler.plugins.volume_binding import MOST_FREE, VolumeBinding
 
 API_VERSION = "kubescheduler.config.k8s.io/v1"
 
@@ -82,9 +83,13 @@ def _resources(items: Any, where: str) -> tuple[tuple[str, int], ...]:
     return tuple(out)
 
 
-def _shape(args: Args) -> RequestedToCapacityRatio:
+def _ratio(args: Args) -> RequestedToCapacityRatio:
     where = "scoringStrategy.requestedToCapacityRatio."
     _only(args, where, "shape")
+    return _shape(args, where)
+
+
+def _shape(args: Args, where: str = "") -> RequestedToCapacityRatio:
     points = []
     for index, point in enumerate(args.get("shape") or ()):
         here = f"{where}shape[{index}]."
@@ -104,7 +109,7 @@ def _fit(args: Args) -> Plugin:
     strategies: dict[str, Callable[[], Strategy]] = {
         "LeastAllocated": lambda: least_allocated,
         "MostAllocated": lambda: most_allocated,
-        "RequestedToCapacityRatio": lambda: _shape(wanted.get("requestedToCapacityRatio") or {}),
+        "RequestedToCapacityRatio": lambda: _ratio(wanted.get("requestedToCapacityRatio") or {}),
     }
     if kind not in strategies:
         raise ConfigError(f"scoringStrategy.type: unknown strategy {kind!r}")
@@ -227,8 +232,11 @@ def _preemption(args: Args) -> Plugin:
 
 
 def _volume_binding(args: Args) -> Plugin:
-    _only(args, "", "bindTimeoutSeconds")
-    return VolumeBinding(float(integer(args, "bindTimeoutSeconds", 600, 0, 2**31 - 1)))
+    _only(args, "", "bindTimeoutSeconds", "shape")
+    if args.get("shape") and not features.enabled("StorageCapacityScoring"):
+        raise ConfigError("shape: needs the feature gate StorageCapacityScoring")
+    curve = _shape(args) if args.get("shape") else MOST_FREE
+    return VolumeBinding(float(integer(args, "bindTimeoutSeconds", 600, 0, 2**31 - 1)), curve)
 
 
 def _dynamic_resources(args: Args) -> Plugin:

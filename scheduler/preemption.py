@@ -157,4 +157,7 @@ class DefaultPreemption:
         lowered = tuple(
             other for other, node in nominated if node == best.node and other.priority < pod.priority
         )
-        return Outcome("", best.node, best.victims, lowered)
+        plan = (
+            f"found a potential placement for pod on node {best.node}, preempting {len(best.victims)} victims"
+        )
+        return Outcome(f"preemption: {plan}", best.node, best.victims, lowered)

@@ -42,9 +42,9 @@ EARLY_DELAY = 0.1  # after a pod has left its back-off early in vain, the others
 UNSCHEDULABLE_TIMEOUT = 300.0  # the last resort, for a plugin that has not named all of its events
 
 # Why a pod enters a place, if no event of the cluster is the cause. These are upstream's labels for metrics.
-_POD_ADDED = "UnschedulablePodAdd"
-_POD_UPDATED = "UnschedulablePodUpdate"
-_GATES_REMOVED = "UnschedulablePodUpdatePodSchedulingGatesEliminated"
+_POD_ADDED = "UnscheduledPodAdd"
+_POD_UPDATED = "TargetPodUpdate"
+_GATES_REMOVED = "TargetPodUpdatePodSchedulingGatesEliminated"
 _ATTEMPT_FAILED = "ScheduleAttemptFailure"
 _BACKOFF_COMPLETE = "BackoffComplete"
 _POPPED_EARLY = "PopFromBackoffQ"

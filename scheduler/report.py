@@ -9,6 +9,7 @@ from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.api import ResourceClaim
 from apimachinery.objects import Object
+from apimachinery.resourceclaims import FINALIZER
 from componentbase.log import V2
 from kubeclient.eventseries import SeriesRecorder
 from kubeclient.resources import PODS, RESOURCECLAIMS
@@ -98,6 +99,20 @@ class Reporter:
             log.warning("claim not released", extra={"resourceclaim": o.key(claim), "error": str(error)})
             return False
         return True
+
+    async def delete_leftover_claim(self, info: PodInfo, claim: ResourceClaim) -> None:
+        """Delete a generated claim, unless the binding that seemed to fail has given the pod its node."""
+        try:
+            async with self._client.within(WRITE_TIMEOUT):
+                pod = await self._client.get(PODS, info.name, info.namespace)
+                if o.spec(pod).get("nodeName"):
+                    return
+                # The controller would keep the finalizer for as long as the claim is reserved for the pod.
+                await self._client.update(RESOURCECLAIMS, o.without_finalizer(claim, FINALIZER))
+                await self._client.delete_object(RESOURCECLAIMS, claim)
+        except _FAILURES as error:
+            if not errors.is_not_found(error):
+                log.warning("claim not deleted", extra={"resourceclaim": o.key(claim), "error": str(error)})
 
     def preempted(self, victim: PodInfo, by: PodInfo, node: str, *, in_memory: bool = False) -> None:
         """Record the event. `in_memory` says that the victim has only lost a node that it was assumed on."""

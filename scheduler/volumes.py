@@ -53,6 +53,7 @@ class Capacity:
 
     storage_class: str
     largest: int
+    free: int  # for all new volumes together
     topology: NodeTerm | None  # None: on no node
 
 
@@ -64,7 +65,8 @@ def compile_capacity(capacity: CSIStorageCapacity) -> Capacity:
         labels = compile_exact_labels(topology.get("matchLabels"))
         term = NodeTerm(labels + compile_expressions(topology.get("matchExpressions")), ())
     size = pv.size(largest if largest is not None else capacity.get("capacity") or 0).value()
-    return Capacity(capacity["storageClassName"], size, term)
+    free = pv.size(capacity["capacity"]).value() if "capacity" in capacity else size
+    return Capacity(capacity["storageClassName"], size, free, term)
 
 
 @dataclass(slots=True)
@@ -116,15 +118,15 @@ class Volumes:
         mode = self.classes.get(class_of(claim), {}).get("volumeBindingMode")
         return mode == "WaitForFirstConsumer" and not claim["spec"].get("volumeName")
 
-    def with_capacity(self, claim: PersistentVolumeClaim) -> list[NodeTerm] | None:
-        """The nodes with enough storage for a new volume; None if the driver does not report any."""
+    def with_capacity(self, claim: PersistentVolumeClaim) -> list[tuple[NodeTerm, int]] | None:
+        """The nodes and free bytes of each store with room for the claim; None if the driver reports none."""
         storage_class = self.classes.get(class_of(claim), {})
         driver = self.csi_drivers.get(storage_class.get("provisioner", ""), {})
         if not (driver.get("spec") or {}).get("storageCapacity"):
             return None
         wanted = pv.requested(claim).value()
         return [
-            each.topology
+            (each.topology, each.free)
             for each in self.capacities.values()
             if each.topology and each.storage_class == class_of(claim) and each.largest >= wanted
         ]

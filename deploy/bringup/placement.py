@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from random import Random
 from typing import Any, cast
 
+from apimachinery import extendedresources
 from apimachinery import objects as o
 from apimachinery.api import PersistentVolume, Pod
 from apimachinery.objects import Object
@@ -68,7 +69,11 @@ class Placement:
             devices.set_class(device_class)
         for resource_slice in objects.below(self._stored, objects.RESOURCE_SLICES):
             devices.set_slice(resource_slice)
+        for rule in objects.below(self._stored, objects.DEVICE_TAINT_RULES):
+            devices.set_taint_rule(rule)
         for claim in objects.below(self._stored, objects.RESOURCE_CLAIMS):
+            if (extendedresources.owner_of(claim) or {}).get("uid") in leaving:
+                continue  # it ends with its pod, and the replacement gets its own
             users = {user["uid"] for user in o.status(claim).get("reservedFor") or ()}
             devices.set_claim(o.with_status(claim, {}) if users <= leaving else claim)
 
@@ -108,7 +113,10 @@ class Placement:
         spec: Object = o.spec(pod) | {"nodeName": o.dig(owner, "spec", "template", "spec", "nodeName") or ""}
         # The replacement gets new ephemeral volumes, wherever it runs.
         spec["volumes"] = [each for each in spec.get("volumes") or () if not each.get("ephemeral")]
-        return compile_pod(cast(Pod, pod | {"spec": spec}))
+        status = {
+            name: value for name, value in o.status(pod).items() if name != "extendedResourceClaimStatus"
+        }
+        return compile_pod(cast(Pod, pod | {"spec": spec, "status": status}))
 
     def _refusal(self, pod: PodInfo, node: str) -> str:
         try:

@@ -20,7 +20,7 @@ from deploy.topology import Topology
 NODES, NAMESPACES = "/registry/minions/", "/registry/namespaces/"
 CLAIMS, STORAGE_CLASSES = "/registry/persistentvolumeclaims/", "/registry/storageclasses/"
 CSI_NODES, BUDGETS = "/registry/csinodes/", "/registry/poddisruptionbudgets/"
-DEVICE_CLASSES = "/registry/deviceclasses/"
+DEVICE_CLASSES, DEVICE_TAINT_RULES = "/registry/deviceclasses/", "/registry/devicetaintrules/"
 RESOURCE_SLICES, RESOURCE_CLAIMS = "/registry/resourceslices/", "/registry/resourceclaims/"
 # The objects that decide where a pod may run, and when it may leave.
 FOR_PLACEMENT = {
@@ -32,6 +32,7 @@ FOR_PLACEMENT = {
     CSI_NODES: "/apis/storage.k8s.io/v1/csinodes",
     BUDGETS: "/apis/policy/v1/poddisruptionbudgets",
     DEVICE_CLASSES: "/apis/resource.k8s.io/v1/deviceclasses",
+    DEVICE_TAINT_RULES: "/apis/resource.k8s.io/v1/devicetaintrules",
     RESOURCE_SLICES: "/apis/resource.k8s.io/v1/resourceslices",
     RESOURCE_CLAIMS: "/apis/resource.k8s.io/v1/resourceclaims",
 }

@@ -5,6 +5,7 @@ its status names the devices, and *reserved* for each pod that may use them.
 
     inventory    which devices exist, and which are taken
     requests     what a pod's claims ask for
+    generated    the claim for a pod's extended resources
     allocator    the search for devices on one node
     results      the answer, as it is written to the claim
 

@@ -29,6 +29,7 @@ from scheduler.devices.requests import Option, Request
 MAX_DEVICES = 32  # in one claim; the API stores no more
 NO_DEVICES = "cannot allocate all claims"
 _TOO_MANY = f"number of requested devices {{}} exceeds the claim limit of {MAX_DEVICES}"
+_OPTIONAL_HINT = ". If only some devices have that key, test it with has(), or read it with .? and orValue()"
 FILTER_TIMEOUT = 10.0  # seconds
 _LONGEST_TIMEOUT = 60.0  # also for 0, which upstream takes as no limit
 _STEPS_PER_SECOND = 50_000  # far fewer than a CPU makes, because the scheduler does nothing else meanwhile
@@ -106,6 +107,13 @@ class Search:
                 raise DoesNotFit(self._explain_failure())
         return chosen
 
+    def list_devices(self, option: Option) -> list[Device]:
+        """All devices that pass the option's selectors, free or not. Raises AllocationError."""
+        self._budget.begin_node()
+        devices = self._select_devices(option)
+        self._raise_selector_errors(option, devices)
+        return devices
+
     # -- before the search -----------------------------------------------------------------------------------
 
     def _select_devices(self, option: Option) -> list[Device]:
@@ -125,7 +133,7 @@ class Search:
             if verdict is None:
                 verdict = self._evaluate(selector.expression, device)
             if isinstance(verdict, str):
-                self._errors[option, device] = f"{selector.origin}: {verdict}"
+                self._errors[option, device] = f"{selector.origin} on device {'/'.join(device.id)}: {verdict}"
                 break
             if not verdict:
                 return False
@@ -137,7 +145,7 @@ class Search:
         try:
             verdict = self._run_within_budget(expression, device)
         except Failed as error:
-            verdict = f"CEL runtime error: {error}"
+            verdict = f"CEL runtime error: {error}{_OPTIONAL_HINT if 'no such key' in str(error) else ''}"
         except Unusable as error:
             verdict = f"CEL compile error: {error}"
         if len(device.verdicts) >= _MAX_VERDICTS:
@@ -255,8 +263,8 @@ class Search:
 
 def _is_usable(option: Option, device: Device) -> bool:
     """True if the device is supported, and its taints are tolerated. The effect `None` only informs."""
-    taints = device.source.get("taints") or ()
-    return not device.unsupported and not untolerated(taints, option.tolerations, ("NoSchedule", "NoExecute"))
+    effects = ("NoSchedule", "NoExecute")
+    return not device.unsupported and not untolerated(device.taints, option.tolerations, effects)
 
 
 def _error_of(option: Option, problem: str) -> AllocationError:

@@ -14,9 +14,25 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from apimachinery import api, objects
-from apimachinery.api import AllocationResult, DeviceClass, ResourceClaim, ResourceSlice, ResourceSliceSpec
-from apimachinery.resourceclaims import UNSUPPORTED_IN_DEVICE, UNSUPPORTED_IN_SLICE, find_unsupported
+from apimachinery import api, extendedresources, objects
+from apimachinery.api import (
+    AllocationResult,
+    ContainerExtendedResourceRequest,
+    DeviceClass,
+    DeviceTaint,
+    DeviceTaintRule,
+    ResourceClaim,
+    ResourceSlice,
+    ResourceSliceSpec,
+)
+from apimachinery.resourceclaims import (
+    FINALIZER,
+    UNSUPPORTED_IN_DEVICE,
+    UNSUPPORTED_IN_SLICE,
+    find_unsupported,
+    rule_selects,
+)
+from componentbase import features
 
 
 class DeviceId(NamedTuple):
@@ -33,6 +49,7 @@ class Device:
     source: api.Device
     slice_spec: ResourceSliceSpec
     unsupported: str  # the beta field that keeps it from being allocated, or ""
+    taints: Sequence[DeviceTaint] = ()  # its driver's, and those of the DeviceTaintRules that select it
     # By expression: whether it selects this device, or the text of its error.
     verdicts: dict[str, bool | str] = field(default_factory=dict)
 
@@ -60,6 +77,7 @@ class Reservation(NamedTuple):
 
     claim: ResourceClaim
     allocation: AllocationResult
+    mappings: Sequence[ContainerExtendedResourceRequest] = ()  # only for a claim that is yet to be created
 
 
 def allocation_of(claim: ResourceClaim) -> AllocationResult | None:
@@ -67,10 +85,11 @@ def allocation_of(claim: ResourceClaim) -> AllocationResult | None:
 
 
 class Inventory:
-    """All classes, slices and claims of the cluster."""
+    """All classes, slices, taint rules and claims of the cluster."""
 
     def __init__(self) -> None:
         self.classes: dict[str, DeviceClass] = {}
+        self.classes_by_resource: dict[str, DeviceClass] = {}  # by the extended resource that each provides
         self.claims: dict[str, ResourceClaim] = {}  # by namespace/name
         self.taken: Counter[DeviceId] = Counter()  # by claims and by reservations; it has no zeros
         self.reservations: dict[str, Sequence[Reservation]] = {}  # by the uid of a pod that is being bound
@@ -78,6 +97,10 @@ class Inventory:
         self.on_change: Callable[[str], None] = lambda cause: None
         # The same with the key of a claim, if the change can help only the pods that use it.
         self.on_claim_change: Callable[[str, str], None] = lambda cause, key: None
+        # The same for a class, which also changes how the requests for extended resources are met.
+        self.on_class_change: Callable[[str], None] = lambda cause: None
+        self._generated_by_pod: dict[str, list[str]] = {}  # the keys of generated claims, by their pod's uid
+        self._taint_rules: dict[str, DeviceTaintRule] = {}
         self._slices: dict[str, Slice] = {}
         self._slices_by_pool: dict[str, list[Slice]] = {}
         self._slices_by_node: dict[str, list[Slice]] = {}
@@ -90,10 +113,16 @@ class Inventory:
         name = objects.name(device_class)
         action = "Update" if name in self.classes else "Add"
         self.classes[name] = device_class
-        self.on_change(f"DeviceClass{action}")
+        self._index_classes(f"DeviceClass{action}")
 
     def delete_class(self, device_class: DeviceClass) -> None:
         self.classes.pop(objects.name(device_class), None)
+        self._index_classes("DeviceClassDelete")  # an older class may take over its resource
+
+    def _index_classes(self, cause: str) -> None:
+        if features.enabled("DRAExtendedResource"):
+            self.classes_by_resource = extendedresources.classes_by_resource(self.classes.values())
+        self.on_class_change(cause)
 
     def slices_of_node(self, node: str) -> Sequence[Slice]:
         """The slices with this `nodeName`. With "", those whose devices are attached over a network."""
@@ -103,6 +132,7 @@ class Inventory:
         added = _compile_slice(resource_slice)
         action = "Update" if added.name in self._slices else "Add"
         self._remove_slice(added.name)
+        self._collect_taints(added)
         self._slices[added.name] = added
         self._slices_by_node.setdefault(added.spec.get("nodeName", ""), []).append(added)
         self._slices_by_pool.setdefault(added.pool, []).append(added)
@@ -121,6 +151,28 @@ class Inventory:
         _remove_from_index(self._slices_by_pool, removed.pool, removed)
         if removed.pool in self._slices_by_pool:
             _set_states(self._slices_by_pool[removed.pool])
+
+    # -- taint rules -----------------------------------------------------------------------------------------
+
+    def set_taint_rule(self, rule: DeviceTaintRule) -> None:
+        old = self._taint_rules.get(objects.name(rule))
+        self._taint_rules[objects.name(rule)] = rule
+        if old is None or old["spec"] != rule["spec"]:
+            self._apply_taint_rules()
+
+    def delete_taint_rule(self, rule: DeviceTaintRule) -> None:
+        self._taint_rules.pop(objects.name(rule), None)
+        self._apply_taint_rules()
+
+    def _apply_taint_rules(self) -> None:
+        for member in self._slices.values():
+            self._collect_taints(member)
+        self.on_change("ResourceSliceUpdate")  # upstream's plugin sees rules as changes of slices
+
+    def _collect_taints(self, member: Slice) -> None:
+        for device in member.devices:
+            rules = (rule for rule in self._taint_rules.values() if rule_selects(rule, *device.id))
+            device.taints = (*(device.source.get("taints") or ()), *(rule["spec"]["taint"] for rule in rules))
 
     # -- claims ----------------------------------------------------------------------------------------------
 
@@ -157,6 +209,7 @@ class Inventory:
         old = self.claims.get(objects.key(claim))
         self.claims[objects.key(claim)] = claim
         self.taken.update(_exclusive_devices(allocation_of(claim)))
+        self._index_generated(old, claim)
         if old is None:
             self.on_claim_change("ResourceClaimAdd", objects.key(claim))
             return
@@ -168,7 +221,22 @@ class Inventory:
         self._written_revisions.pop(objects.key(claim), None)
         old = self.claims.pop(objects.key(claim), None)
         if old is not None:
+            self._index_generated(old, None)
             self._give_back(allocation_of(old), "ResourceClaimDelete")
+
+    def _index_generated(self, old: ResourceClaim | None, new: ResourceClaim | None) -> None:
+        if old is not None and (owner := extendedresources.owner_of(old)):
+            _remove_from_index(self._generated_by_pod, owner["uid"], objects.key(old))
+        if new is not None and (owner := extendedresources.owner_of(new)):
+            self._generated_by_pod.setdefault(owner["uid"], []).append(objects.key(new))
+
+    def leftover_claim(self, pod_uid: str) -> ResourceClaim | None:
+        """A claim that a failed binding has generated for this pending pod, and that is still in its way."""
+        for key in self._generated_by_pod.get(pod_uid, ()):
+            claim = self.claims[key]
+            if not objects.is_terminating(claim) or FINALIZER in objects.finalizers(claim):
+                return claim
+        return None
 
     def _give_back(self, allocation: AllocationResult | None, cause: str) -> None:
         """End one hold on each device. One that nobody holds any more may help any pod."""
@@ -224,7 +292,7 @@ def _find_beta_field(device: api.Device, spec: ResourceSliceSpec) -> str:
     return find_unsupported(device, UNSUPPORTED_IN_DEVICE) or find_unsupported(spec, UNSUPPORTED_IN_SLICE)
 
 
-def _remove_from_index(index: dict[str, list[Slice]], key: str, removed: Slice) -> None:
+def _remove_from_index[Item](index: dict[str, list[Item]], key: str, removed: Item) -> None:
     index[key].remove(removed)
     if not index[key]:
         del index[key]

@@ -70,6 +70,12 @@ def open_requests(claims: Sequence[ResourceClaim], inventory: Inventory) -> list
     return requests
 
 
+def any_device_of(device_class: DeviceClass) -> Option:
+    """An option that selects what the class selects, and belongs to no claim."""
+    name = objects.name(device_class)
+    return Option("", name, device_class, _selectors_of_class(device_class), 1, False, {}, ())
+
+
 def applies_to(option_name: str, request_names: Sequence[str] | None) -> bool:
     """True if a constraint or configuration with these `requests` covers the option. None means all."""
     parent = option_name.partition("/")[0]
@@ -100,12 +106,17 @@ def _compile_option(claim: ResourceClaim, name: str, wanted: AnyObject, inventor
             matched_attributes[position] = constraint["matchAttribute"]
 
     # The class comes first. It picks the driver, so the claim's expressions can rely on its attributes.
-    selectors = _compile_selectors(f"class {class_name}", objects.spec(device_class).get("selectors"))
+    selectors = _selectors_of_class(device_class)
     selectors += _compile_selectors(f"claim {key}", wanted.get("selectors"))
     count = None if wanted.get("allocationMode") == "All" else wanted.get("count", 1)
     admin_access = bool(wanted.get("adminAccess"))
     tolerations = wanted.get("tolerations") or ()
     return Option(key, name, device_class, selectors, count, admin_access, matched_attributes, tolerations)
+
+
+def _selectors_of_class(device_class: DeviceClass) -> tuple[Selector, ...]:
+    owner = f"class {objects.name(device_class)}"
+    return _compile_selectors(owner, objects.spec(device_class).get("selectors"))
 
 
 def _compile_selectors(owner: str, selectors: Sequence[DeviceSelector] | None) -> tuple[Selector, ...]:

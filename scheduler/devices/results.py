@@ -64,6 +64,9 @@ def _collect_configs(claim: ResourceClaim, options: Sequence[Option]) -> list[De
         names = of_claim.get("requests") or []
         if not names or any(applies_to(option.name, names) for option in options):
             configs.append({"source": "FromClaim", "requests": names, "opaque": of_claim["opaque"]})
+    for config in configs:
+        if all(applies_to(option.name, config["requests"]) for option in options):
+            del config["requests"]  # no list means all requests
     return configs
 
 

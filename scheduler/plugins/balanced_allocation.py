@@ -6,17 +6,18 @@ import numpy as np
 
 from scheduler.columns import Columns, Rows
 from scheduler.framework import MAX_SCORE, Scores, common_signature
-from scheduler.plugins.resources_fit import is_scalar
+from scheduler.plugins.node_devices import amounts_for_scoring
+from scheduler.plugins.resources_fit import is_scalar, may_come_from_classes
 from scheduler.podinfo import CPU, MEMORY, PodInfo
 
 
 class BalancedAllocation:
     name = "NodeResourcesBalancedAllocation"
-    local_score = True
     sign_pod = common_signature
 
     def __init__(self, resources: tuple[str, ...] = (CPU, MEMORY)) -> None:
         self._resources = resources
+        self.local_score = not may_come_from_classes(resources)
 
     def pre_score(self, pod: PodInfo, nodes: Columns) -> bool:
         """False for pods without requests (best effort)."""
@@ -29,9 +30,8 @@ class BalancedAllocation:
         cpu and 20% of memory in use it is 80. A pod that makes both 60% adds 20, so the score is 85.
         """
         resources = [each for each in self._resources if not is_scalar(each) or pod.requests.get(each)]
-        indexes = [nodes.resource_row(each) for each in resources]
-        total = np.array([nodes.allocatable[index][rows] for index in indexes])
-        used = np.array([nodes.requested[index][rows] for index in indexes])
+        amounts = np.array([amounts_for_scoring(nodes, rows, each) for each in resources])
+        total, used = amounts[:, 0], amounts[:, 1]
         wanted = np.array([[pod.requests.get(each, 0)] for each in resources])
         shares = np.minimum(np.array((used, used + wanted)) / np.maximum(total, 1), 1.0)
         before, after = np.floor((1 - _deviation(shares, total > 0)) * MAX_SCORE)

@@ -8,7 +8,10 @@
     Reserve       the chosen devices count as taken
     PreBind       each claim gets its allocation, and the pod as a consumer
 
-Each step returns at once for a pod without claims. Upstream: plugins/dynamicresources.
+If a node lacks an extended resource that a DeviceClass provides, the pod gets a further claim there
+(`devices/generated.py`). PreBind creates it. If the binding then fails, the next attempt deletes it.
+
+Each step returns at once for a pod that needs no devices. Upstream: plugins/dynamicresources.
 """
 
 from __future__ import annotations
@@ -17,13 +20,13 @@ from dataclasses import dataclass, field
 
 import numpy as np
 
-from apimachinery import errors, objects, resourceclaims
-from apimachinery.api import NodeSelector, ResourceClaim
+from apimachinery import errors, extendedresources, objects, resourceclaims
+from apimachinery.api import ResourceClaim
 from apimachinery.resourceclaims import FINALIZER, UnusableClaim, consumer_uids
 from kubeclient.resources import RESOURCECLAIMS
 from scheduler.columns import Columns, Rows
-from scheduler.constraints import compile_node_selector
 from scheduler.devices.allocator import FILTER_TIMEOUT, AllocationError, Budget, Choice, DoesNotFit, Search
+from scheduler.devices.generated import Generated, for_creation, generate_claim
 from scheduler.devices.inventory import Reservation, Slice, allocation_of
 from scheduler.devices.requests import claims_of_pod, open_requests
 from scheduler.devices.results import allocation_after, preference_points
@@ -42,10 +45,13 @@ from scheduler.framework import (
 )
 from scheduler.labelcolumn import Mask
 from scheduler.plugins import matching
+from scheduler.plugins.node_devices import select_nodes, slices_in_reach
 from scheduler.podinfo import PodInfo
 
 OUT_OF_REACH = "resourceclaim not available on the node"
+_NO_GENERATED_CLAIM = "node(s) would not use the claim in the pod's extendedResourceClaimStatus"
 _WRITE_ATTEMPTS = 5  # pods that share a claim write it at the same time
+_LONGEST_ECHO = 120.0  # seconds for the watch to show a claim that we have created
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,18 +59,33 @@ class _Fit:
     """The devices for a pod on one node, or the reason why there are none."""
 
     choices: list[Choice] = field(default_factory=list)
+    generated: Generated | None = None
     refusal: str = ""
     is_error: bool = False
+
+
+def _provided_resources(pod: PodInfo, nodes: Columns) -> list[str]:
+    """The pod's extended resources that a class provides."""
+    provided = nodes.devices.classes_by_resource
+    return [name for name, amount in pod.requests.items() if amount and name in provided] if provided else []
+
+
+def _may_need_devices(pod: PodInfo, nodes: Columns) -> bool:
+    return bool(pod.devices or _provided_resources(pod, nodes))
 
 
 class _Demand:
     """What one pod needs, to be compared with many nodes. The constructor raises UnusableClaim."""
 
     def __init__(self, pod: PodInfo, nodes: Columns, timeout: float) -> None:
+        if pod.key not in nodes.pods and nodes.devices.leftover_claim(pod.uid) is not None:
+            raise UnusableClaim("cannot schedule extended resource claim")
         self.claims = claims_of_pod(pod, nodes.devices)
         self.requests = open_requests(self.claims, nodes.devices)
+        self._pod = pod
         self._nodes = nodes
         self._budget = Budget(timeout)
+        self._generated: dict[tuple[str, ...], Generated] = {}  # by the resources that a node lacks
 
     def fit_on(self, rows: Rows) -> list[_Fit]:
         """The result for each of the rows."""
@@ -72,47 +93,52 @@ class _Demand:
         in_reach = nodes.live[rows].copy()
         for claim in self.claims:
             in_reach &= _reaches_allocation(claim, nodes, rows)
-        # Nodes with the same slices share one search. Often most nodes have none.
-        by_slices: dict[tuple[Slice, ...], _Fit] = {}
+        # Nodes with the same slices and resources share one search. Often most nodes have none.
+        searched: dict[tuple[tuple[Slice, ...], tuple[str, ...]], _Fit] = {}
         fits = []
-        for position, slices in enumerate(self._slices_in_reach(rows)):
-            if slices not in by_slices:
-                by_slices[slices] = self._search(slices)
-            fit = by_slices[slices]
+        for position, case in enumerate(zip(slices_in_reach(nodes, rows), self._lacking(rows), strict=True)):
+            if case not in searched:
+                searched[case] = self._search(*case)
+            fit = searched[case]
             if not fit.refusal and not in_reach[position]:
                 fit = _Fit(refusal=OUT_OF_REACH)
             fits.append(fit)
         return fits
 
-    def _slices_in_reach(self, rows: Rows) -> list[tuple[Slice, ...]]:
-        """For each row, the node's own slices and those of the network that select it."""
+    def _lacking(self, rows: Rows) -> list[tuple[str, ...]]:
+        """For each row, the resources that must come from classes, because no device plugin offers them."""
         nodes = self._nodes
-        row_numbers = np.arange(nodes.top)[rows].tolist()
-        reached = [list(nodes.devices.slices_of_node(nodes.names[row])) for row in row_numbers]
-        for member in nodes.devices.slices_of_node(""):
-            selected = _select_nodes(member.spec.get("nodeSelector"), nodes, rows)
-            for position in np.flatnonzero(selected):
-                reached[position].append(member)
-        return [tuple(slices) for slices in reached]
+        lacking: list[tuple[str, ...]] = [()] * len(nodes.live[rows])
+        for resource in _provided_resources(self._pod, nodes):
+            index = nodes.resource_row(resource)
+            for position in np.flatnonzero(nodes.allocatable[index][rows] == 0).tolist():
+                lacking[position] += (resource,)
+        return lacking
 
-    def _search(self, slices: tuple[Slice, ...]) -> _Fit:
+    def _search(self, slices: tuple[Slice, ...], lacking: tuple[str, ...]) -> _Fit:
+        inventory = self._nodes.devices
+        generated, requests = None, self.requests
+        if lacking:
+            if lacking not in self._generated:
+                classes = {name: objects.name(inventory.classes_by_resource[name]) for name in lacking}
+                self._generated[lacking] = generate_claim(self._pod, classes)
+            generated = self._generated[lacking]
+            requests = [*requests, *open_requests([generated.claim], inventory)]
+        elif extendedresources.claim_name(self._pod.source):
+            # A failed binding has left that status. It cannot be removed, and the kubelet would wait forever.
+            return _Fit(refusal=_NO_GENERATED_CLAIM)
         try:
-            return _Fit(Search(slices, self._nodes.devices.taken, self._budget).run(self.requests))
+            return _Fit(Search(slices, inventory.taken, self._budget).run(requests), generated)
         except DoesNotFit as refusal:
             return _Fit(refusal=str(refusal))
         except AllocationError as error:
             return _Fit(refusal=str(error), is_error=True)
 
 
-def _select_nodes(selector: NodeSelector | None, nodes: Columns, rows: Rows) -> Mask:
-    terms = compile_node_selector(selector)
-    return nodes.live[rows] if terms is None else matching.any_term(terms, nodes, rows)
-
-
 def _reaches_allocation(claim: ResourceClaim, nodes: Columns, rows: Rows) -> Mask:
     """The nodes that can use the devices which the claim has already. All, if it has none."""
     allocation = allocation_of(claim) or {}
-    return _select_nodes(allocation.get("nodeSelector"), nodes, rows)
+    return select_nodes(allocation.get("nodeSelector"), nodes, rows)
 
 
 def _end_blocking_reservation(pod: PodInfo, nodes: Columns, failures: Failures) -> ResourceClaim | None:
@@ -130,20 +156,14 @@ def _end_blocking_reservation(pod: PodInfo, nodes: Columns, failures: Failures) 
     return None
 
 
-def _refuse_extended_resources(nodes: Columns, failures: Failures) -> str:
-    """A message if the pod lacks a resource that kube-scheduler would take from a class (KEP-5004)."""
-    for name, device_class in nodes.devices.classes.items():
-        implicit = f"deviceclass.resource.kubernetes.io/{name}"
-        for resource in (objects.spec(device_class).get("extendedResourceName"), implicit):
-            if resource and f"Insufficient {resource}" in failures.counts:
-                feature = "extendedResourceName (DRAExtendedResource)"
-                return f"device class {name} needs a claim: this scheduler does not support {feature}"
-    return ""
-
-
 class DynamicResources:
     name = "DynamicResources"
-    events = ClusterEvent.DEVICES | ClusterEvent.NODE_ADDED | ClusterEvent.NODE_LABELS
+    events = (
+        ClusterEvent.DEVICES
+        | ClusterEvent.NODE_ADDED
+        | ClusterEvent.NODE_LABELS
+        | ClusterEvent.NODE_ALLOCATABLE
+    )
     local_filter = False  # claims are not in the pod's signature, and slices change without their node
     local_score = False
 
@@ -159,7 +179,7 @@ class DynamicResources:
         return None
 
     def pre_filter(self, pod: PodInfo, nodes: Columns) -> Refusal | None:
-        if not pod.devices:
+        if not _may_need_devices(pod, nodes):
             return None
         try:
             _Demand(pod, nodes, self._filter_timeout)
@@ -168,7 +188,7 @@ class DynamicResources:
         return None
 
     def filter(self, pod: PodInfo, nodes: Columns, rows: Rows) -> FilterResult | None:
-        if not pod.devices:
+        if not _may_need_devices(pod, nodes):
             return None
         try:
             fits = _Demand(pod, nodes, self._filter_timeout).fit_on(rows)
@@ -194,19 +214,16 @@ class DynamicResources:
         nominated: Nominated,
         rng: Rng,
     ) -> Outcome:
-        if not pod.devices:
-            return Outcome(_refuse_extended_resources(nodes, failures))
+        if leftover := nodes.devices.leftover_claim(pod.uid):
+            return Outcome("deletion of ResourceClaim completed", leftover_claim=leftover)
         released = _end_blocking_reservation(pod, nodes, failures)
-        if failures.refusal:
-            return Outcome("no new claims to deallocate", changed_claim=released)
         if OUT_OF_REACH in failures.counts:
             for claim in claims_of_pod(pod, nodes.devices):
                 is_unused = consumer_uids(claim) <= {pod.uid} and not nodes.devices.is_in_a_binding(claim)
                 if is_unused and not _reaches_allocation(claim, nodes, nodes.live_rows()).all():
                     emptied: ResourceClaim = {**claim, "status": {}}
                     return Outcome("deallocation of ResourceClaim completed", changed_claim=emptied)
-        message = _refuse_extended_resources(nodes, failures) or "still not schedulable"
-        return Outcome(message, changed_claim=released)
+        return Outcome("", changed_claim=released)
 
     def score(self, pod: PodInfo, nodes: Columns, rows: Rows) -> Scores | float | None:
         if not pod.devices:
@@ -221,7 +238,7 @@ class DynamicResources:
         return matching.normalise(np.array(points, dtype=np.float64))
 
     def reserve(self, pod: PodInfo, node: str, nodes: Columns) -> str | None:
-        if not pod.devices:
+        if not _may_need_devices(pod, nodes):
             return None
         # Nothing has changed since the filter, so the search finds the same devices again.
         demand = _Demand(pod, nodes, self._filter_timeout)
@@ -229,7 +246,11 @@ class DynamicResources:
         if fit.refusal:
             return fit.refusal
         reservations = [Reservation(claim, allocation_after(claim, fit.choices)) for claim in demand.claims]
-        nodes.devices.reserve(pod.uid, reservations)
+        if fit.generated is not None:
+            claim, mappings = fit.generated
+            reservations.append(Reservation(claim, allocation_after(claim, fit.choices), mappings))
+        if reservations:
+            nodes.devices.reserve(pod.uid, reservations)
         return None
 
     def unreserve(self, pod: PodInfo, node: str, nodes: Columns) -> None:
@@ -237,15 +258,27 @@ class DynamicResources:
         nodes.devices.end_reservations(pod.uid)
 
     def pre_bind_pre_flight(self, pod: PodInfo, nodes: Columns) -> bool:
-        return bool(pod.devices)
+        return pod.uid in nodes.devices.reservations
 
     async def pre_bind(self, handle: Handle, pod: PodInfo, node: str) -> None:
-        if not pod.devices:
-            return
         inventory = handle.columns.devices
-        for reservation in inventory.reservations[pod.uid]:
-            inventory.note_written_claim(await _bind_claim(handle, pod, reservation))
+        for reservation in inventory.reservations.get(pod.uid, ()):
+            if reservation.mappings:
+                await _bind_generated_claim(handle, pod, reservation)
+            else:
+                inventory.note_written_claim(await _bind_claim(handle, pod, reservation))
         inventory.end_reservations(pod.uid)
+
+
+async def _bind_generated_claim(handle: Handle, pod: PodInfo, reservation: Reservation) -> None:
+    """Create and allocate the claim for extended resources, and name it in the pod's status."""
+    inventory = handle.columns.devices
+    created = await handle.create(RESOURCECLAIMS, for_creation(pod, reservation.claim))
+    # The inventory takes written versions only of claims that it knows, and only so holds their devices.
+    await handle.changed(pod, lambda: objects.key(created) in inventory.claims, _LONGEST_ECHO)
+    inventory.note_written_claim(await _bind_claim(handle, pod, reservation._replace(claim=created)))
+    status = {"resourceClaimName": objects.name(created), "requestMappings": reservation.mappings}
+    await handle.patch_pod_status(pod, {"extendedResourceClaimStatus": status})
 
 
 async def _bind_claim(handle: Handle, pod: PodInfo, reservation: Reservation) -> ResourceClaim:

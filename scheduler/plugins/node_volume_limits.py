@@ -1,4 +1,8 @@
-"""NodeVolumeLimits: limits the volumes of each CSI driver on a node (CSINode)."""
+"""NodeVolumeLimits: limits the volumes of each CSI driver on a node (CSINode).
+
+A driver with `preventPodSchedulingIfMissing` also keeps pods away from nodes where it has not registered yet,
+because their limit is still unknown (KEP-5030).
+"""
 
 from __future__ import annotations
 
@@ -10,6 +14,7 @@ import numpy as np
 from apimachinery import objects as o
 from apimachinery.api import CSINode, PersistentVolume
 from apimachinery.persistentvolumes import class_of
+from componentbase import features
 from scheduler.columns import Columns, Rows
 from scheduler.framework import ClusterEvent, FilterResult
 from scheduler.intree import Disk, driver_of, migrated_disk
@@ -66,13 +71,31 @@ class NodeVolumeLimits:
         if not wanted:
             return None
         attached = _attached(nodes.volumes)
-        passes = []
+        required = _required_drivers(wanted, nodes.volumes)
+        reasons = [_REASON, *((f"{name} CSI driver is not installed on the node",) for name in required)]
+        passes, causes = [], []  # a cause is an index into `reasons`
         for row in np.arange(nodes.top)[rows].tolist():
-            limits = _limits(nodes.volumes.csi_nodes.get(nodes.names[row], {}))
+            csi_node = nodes.volumes.csi_nodes.get(nodes.names[row], {})
+            installed = [each["name"] for each in o.spec(csi_node).get("drivers") or ()]
+            causes.append(next((cause for cause, name in enumerate(required, 1) if name not in installed), 0))
+            limits = _limits(csi_node)
             used = _handles(nodes.pods_on[row].values(), nodes.volumes) if limits else set()
             counts = Counter(driver for driver, _ in used | wanted | attached.get(nodes.names[row], set()))
             passes.append(all(counts[name] <= limits[name] for name, _ in wanted - used if name in limits))
-        return FilterResult(np.array(passes, dtype=np.bool_), lambda _: _REASON)
+        kinds = np.array(causes, dtype=np.int64)
+        return FilterResult(
+            np.array(passes, dtype=np.bool_) & (kinds == 0),
+            lambda position: reasons[causes[position]],
+            kinds=lambda refused: kinds[refused],
+        )
+
+
+def _required_drivers(wanted: set[Disk], volumes: Volumes) -> list[str]:
+    """The drivers of these volumes that a node must have before it gets the pod."""
+    if not features.enabled("VolumeLimitScaling"):
+        return []
+    drivers = {name: o.spec(volumes.csi_drivers.get(name, {})) for name, _ in wanted}
+    return sorted(name for name, spec in drivers.items() if spec.get("preventPodSchedulingIfMissing"))
 
 
 def _limits(csi_node: CSINode) -> dict[str, int]:

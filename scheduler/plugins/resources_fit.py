@@ -3,6 +3,8 @@
 Only requests count, never limits or what pods really use. A request is a promise, so an idle node can be
 full. Free room is the node's `status.allocatable`, less the requests of the pods that are bound or assumed.
 
+An extended resource that a node lacks altogether is left to DynamicResources if a DeviceClass provides it.
+
 Invariant: the scheduler never raises the sum of a node's requests above what is allocatable.
 
 The arithmetic rounds where Go's integers do, so that the same nodes tie as in kube-scheduler.
@@ -12,7 +14,7 @@ Upstream: framework/plugins/noderesources.
 from __future__ import annotations
 
 import itertools
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 import numpy as np
@@ -20,9 +22,11 @@ import numpy as np
 from scheduler.columns import SCORING_CPU, SCORING_MEMORY, Columns, Ints, Rows
 from scheduler.framework import MAX_SCORE, ClusterEvent, FilterResult, Scores, common_signature
 from scheduler.labelcolumn import Mask
-from scheduler.podinfo import CPU, EPHEMERAL, MEMORY, PODS, PodInfo
+from scheduler.plugins.node_devices import amounts_for_scoring
+from scheduler.podinfo import CPU, EPHEMERAL, MAX_AMOUNT, MEMORY, PODS, PodInfo
 
 _NATIVE = frozenset((CPU, MEMORY, EPHEMERAL, PODS))
+_UNLIMITED = 2 * MAX_AMOUNT  # room for any request, beside any sum of others
 _SHAPE_SCALE = 10  # the points of a shape have scores up to 10, and a plugin's go up to 100
 
 # It scores one resource on many nodes, from their allocatable amounts and their requests including the pod's.
@@ -32,6 +36,11 @@ Strategy = Callable[[Ints, Ints], Ints]
 def is_scalar(resource: str) -> bool:
     """True for extended resources and huge pages, which many nodes do not have."""
     return resource not in _NATIVE
+
+
+def may_come_from_classes(resources: Iterable[str]) -> bool:
+    """True if a score may count devices, which change without their node. It cannot be cached then."""
+    return any("/" in resource for resource in resources)
 
 
 # -- the strategies of NodeResourcesFitArgs ------------------------------------------------------------------
@@ -89,6 +98,8 @@ class _Comparison:
         for resource, request in requests.items():
             index = nodes.resource_row(resource)
             allocatable = nodes.allocatable[index][rows]
+            if resource in nodes.devices.classes_by_resource:
+                allocatable = np.where(allocatable == 0, _UNLIMITED, allocatable)
             free = allocatable - nodes.requested[index][rows]
             self._allocatable[resource] = allocatable
             self._has_room[resource] = free >= request
@@ -132,9 +143,13 @@ class ResourcesFit:
     """A Filter and a Score plugin."""
 
     name = "NodeResourcesFit"
-    events = ClusterEvent.NODE_ADDED | ClusterEvent.NODE_ALLOCATABLE | ClusterEvent.POD_REMOVED
+    events = (
+        ClusterEvent.NODE_ADDED
+        | ClusterEvent.NODE_ALLOCATABLE
+        | ClusterEvent.POD_REMOVED
+        | ClusterEvent.DEVICE_CLASSES
+    )
     local_filter = True
-    local_score = True
     sign_pod = common_signature
 
     def __init__(
@@ -150,6 +165,7 @@ class ResourcesFit:
         """
         self._strategy = strategy
         self._scored_resources = resources
+        self.local_score = not may_come_from_classes(name for name, _ in resources)
         self._ignored = ignored
         self._ignored_groups = ignored_groups
 
@@ -186,9 +202,8 @@ class ResourcesFit:
         for resource, weight in self._scored_resources:
             if is_scalar(resource) and not pod.requests.get(resource):
                 continue  # free GPUs must not attract a pod that needs none
-            index = nodes.resource_row(resource)
-            allocatable = nodes.allocatable[index][rows]
-            scores = self._strategy(allocatable, _requested_with_pod(pod, nodes, rows, resource))
+            allocatable, requested = _amounts_with_pod(pod, nodes, rows, resource)
+            scores = self._strategy(allocatable, requested)
             # A resource that a node lacks must not lower its mean. Its weight is 0 there.
             weights = np.sign(allocatable) * weight
             if follows_curve:
@@ -202,8 +217,8 @@ class ResourcesFit:
         return rounded
 
 
-def _requested_with_pod(pod: PodInfo, nodes: Columns, rows: Rows, resource: str) -> Ints:
-    """The sum of the requests on each node, if the pod went there.
+def _amounts_with_pod(pod: PodInfo, nodes: Columns, rows: Rows, resource: str) -> tuple[Ints, Ints]:
+    """What each node has of a resource, and the sum of its requests if the pod went there.
 
     A container without a request for cpu or memory counts with a default. Otherwise such pods would never
     change a score, and all would go to the same node.
@@ -213,6 +228,6 @@ def _requested_with_pod(pod: PodInfo, nodes: Columns, rows: Rows, resource: str)
     elif resource == MEMORY:
         column, added = nodes.scoring[SCORING_MEMORY], pod.incoming_memory
     else:
-        column, added = nodes.requested[nodes.resource_row(resource)], pod.requests.get(resource, 0)
-    requested: Ints = column[rows] + added
-    return requested
+        allocatable, requested = amounts_for_scoring(nodes, rows, resource)
+        return allocatable, requested + pod.requests.get(resource, 0)
+    return nodes.allocatable[nodes.resource_row(resource)][rows], column[rows] + added

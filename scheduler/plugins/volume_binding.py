@@ -1,6 +1,7 @@
 """VolumeBinding: places a pod where the volumes of its claims are accessible.
 
 Claims that wait for their first consumer are then bound to a volume for that node, or provisioned there.
+The score says how much of the storage such claims would leave free (KEP-4049).
 """
 
 from __future__ import annotations
@@ -17,20 +18,24 @@ from apimachinery import persistentvolumes as pv
 from apimachinery.api import PersistentVolume, PersistentVolumeClaim, StorageClass
 from apimachinery.objects import AnyObject
 from apimachinery.persistentvolumes import SELECTED_NODE, class_of, refers_to
+from componentbase import features
 from kubeclient.resources import GVR, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES
 from kubeclient.rest import ConnectionFailed
-from scheduler.columns import Columns, Rows
+from scheduler.columns import Columns, Ints, Rows
 from scheduler.constraints import NodeTerm, compile_expressions
-from scheduler.framework import ClusterEvent, FilterResult, Handle, PluginError, Refusal
+from scheduler.framework import ClusterEvent, FilterResult, Handle, PluginError, Refusal, Scores
 from scheduler.labelcolumn import Mask
 from scheduler.plugins import matching
-from scheduler.podinfo import PodInfo
+from scheduler.plugins.resources_fit import RequestedToCapacityRatio
+from scheduler.podinfo import MAX_AMOUNT, PodInfo
 from scheduler.volumes import NO_PROVISIONER, Plan, claim_not_found, is_bound
 
 _MISSING = "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)"
 _CONFLICT = "node(s) didn't match PersistentVolume's node affinity"
 _NONE_FREE = "node(s) didn't find available persistent volumes to bind"
 _NO_SPACE = "node(s) did not have enough free storage"
+_UNREPORTED, _TOO_LITTLE = -1, -2  # in place of the free storage of a node
+MOST_FREE = RequestedToCapacityRatio(((0, 10), (100, 0)))
 
 
 def _topology(storage_class: StorageClass) -> tuple[NodeTerm, ...] | None:
@@ -45,9 +50,11 @@ class VolumeBinding:
     name = "VolumeBinding"
     events = ClusterEvent.VOLUMES | ClusterEvent.NODE_ADDED | ClusterEvent.NODE_LABELS
     local_filter = False
+    local_score = False
 
-    def __init__(self, timeout: float = 600.0) -> None:
+    def __init__(self, timeout: float = 600.0, curve: RequestedToCapacityRatio = MOST_FREE) -> None:
         self._timeout = timeout  # seconds to wait for claims to be bound (bindTimeoutSeconds)
+        self._curve = curve
 
     def pre_filter(self, pod: PodInfo, nodes: Columns) -> Refusal | None:
         if not pod.claims:
@@ -74,6 +81,25 @@ class VolumeBinding:
         kinds = short.astype(np.int64) * 4 + accessible * 2 + satisfied
         passes = accessible & satisfied & (not missing)
         return FilterResult(passes, reasons, final=True, kinds=lambda fallen: kinds[fallen])
+
+    def pre_score(self, pod: PodInfo, nodes: Columns) -> bool:
+        return bool(pod.claims) and features.enabled("StorageCapacityScoring")
+
+    def score(self, pod: PodInfo, nodes: Columns, rows: Rows) -> Scores | float | None:
+        """For each node, the mean of the curve's scores for the storage classes of the waiting claims."""
+        options = _options(pod, nodes, rows) if self.pre_score(pod, nodes) else []
+        count = len(nodes.live[rows])
+        uses = [
+            (position, min(requested, MAX_AMOUNT), min(capacity, MAX_AMOUNT))
+            for position in range(count if options else 0)
+            for requested, capacity in _storage_by_class(options, position, nodes).values()
+        ]
+        if not uses:
+            return None
+        positions, requested, capacities = np.array(uses, dtype=np.int64).T
+        sums = np.bincount(positions, self._curve(capacities, requested), count)
+        rounded: Scores = np.floor(sums / np.maximum(np.bincount(positions, minlength=count), 1) + 0.5)
+        return rounded
 
     def reserve(self, pod: PodInfo, node: str, nodes: Columns) -> str | None:
         row = nodes.row_of.get(node)
@@ -130,7 +156,12 @@ class _Options(NamedTuple):
     claim: str
     volumes: list[tuple[str, Mask]]  # existing ones, the best first
     served: Mask  # its class provisions there
-    enough: Mask  # the driver has enough storage there
+    free: Ints  # the bytes that the driver has there, `_UNREPORTED` or `_TOO_LITTLE`
+
+    @property
+    def enough(self) -> Mask:
+        has_room: Mask = self.free != _TOO_LITTLE
+        return has_room
 
 
 def _options(pod: PodInfo, nodes: Columns, rows: Rows) -> list[_Options]:
@@ -145,7 +176,7 @@ def _options(pod: PodInfo, nodes: Columns, rows: Rows) -> list[_Options]:
         else:
             names = nodes.volumes.available(claim)
         volumes = [(name, _accessible(name, nodes, rows)) for name in names]
-        out.append(_Options(key, volumes, served, _has_capacity(claim, nodes, rows)))
+        out.append(_Options(key, volumes, served, _free_storage(claim, nodes, rows)))
     return out
 
 
@@ -157,11 +188,29 @@ def _plan(options: list[_Options], position: int, node: str) -> Plan | None:
         found = next((name for name, mask in each.volumes if mask[position] and name not in taken), None)
         if found is not None:
             taken[found] = each.claim
-        elif each.served[position] and each.enough[position]:
+        elif each.served[position] and each.free[position] != _TOO_LITTLE:
             provisioned.append((each.claim, node))
         else:
             return None
     return Plan(tuple(taken.items()), tuple(provisioned))
+
+
+def _storage_by_class(options: list[_Options], position: int, nodes: Columns) -> dict[str, tuple[int, int]]:
+    """Each class's requested and available bytes on one node. Existing volumes count instead of new ones."""
+    volumes = nodes.volumes
+    plan = _plan(options, position, "") or Plan()
+    used: dict[str, tuple[int, int]] = {}
+    for name, key in plan.static:
+        claim = volumes.claims[key]
+        requested, capacity = used.get(class_of(claim), (0, 0))
+        size = pv.capacity(volumes.volumes[name]).value()
+        used[class_of(claim)] = (requested + pv.requested(claim).value(), capacity + size)
+    for each in options if plan.provisioned and not plan.static else ():
+        claim = volumes.claims[each.claim]
+        if each.free[position] != _UNREPORTED:
+            requested, _ = used.get(class_of(claim), (0, 0))
+            used[class_of(claim)] = (requested + pv.requested(claim).value(), int(each.free[position]))
+    return used
 
 
 def _delayed(pod: PodInfo, nodes: Columns, rows: Rows) -> tuple[Mask, Mask]:
@@ -196,13 +245,15 @@ def _accessible(volume: str, nodes: Columns, rows: Rows) -> Mask:
     return everywhere if terms is None else matching.any_term(terms, nodes, rows)
 
 
-def _has_capacity(claim: PersistentVolumeClaim, nodes: Columns, rows: Rows) -> Mask:
-    """The rows with enough storage for a new volume, as far as the driver reports it (KEP-1472)."""
-    terms = nodes.volumes.with_capacity(claim)
-    if terms is None or any(not term.expressions for term in terms):  # an empty selector means all nodes
-        everywhere: Mask = np.ones_like(nodes.live[rows])
-        return everywhere
-    return matching.any_term(tuple(terms), nodes, rows)
+def _free_storage(claim: PersistentVolumeClaim, nodes: Columns, rows: Rows) -> Ints:
+    """For each row, the largest store that can hold a new volume, as the driver reports it (KEP-1472)."""
+    stores = nodes.volumes.with_capacity(claim)
+    free = np.full(len(nodes.live[rows]), _UNREPORTED if stores is None else _TOO_LITTLE, dtype=np.int64)
+    for term, size in sorted(stores or (), key=lambda store: store[1]):
+        # An empty selector means all nodes.
+        reached = matching.any_term((term,), nodes, rows) if term.expressions else slice(None)
+        free[reached] = min(size, MAX_AMOUNT)
+    return free
 
 
 def _served(claim: PersistentVolumeClaim, nodes: Columns, rows: Rows) -> Mask:

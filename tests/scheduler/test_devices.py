@@ -1,4 +1,4 @@
-"""Devices: what the scenarios of tests/real/control cannot compare with kube-scheduler 1.34."""
+"""Devices: what the scenarios of tests/real/control cannot show, or only in the slow tests."""
 
 from __future__ import annotations
 
@@ -9,18 +9,21 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import Object
+from componentbase import features
 from scheduler import pluginargs
 from scheduler.cluster import Cluster
 from scheduler.columns import Columns
 from scheduler.config import default_profile
 from scheduler.core import decide
 from scheduler.devices.allocator import AllocationError, Budget, Choice
+from scheduler.devices.generated import for_creation
 from scheduler.devices.requests import open_requests
 from scheduler.devices.results import allocation_after
 from scheduler.framework import Decision, Outcome, PluginError
 from scheduler.plugins.dynamic_resources import DynamicResources
 from scheduler.podinfo import PodInfo, compile_pod
 from scheduler.queue import Place, SchedulingQueue
+from scheduler.resultcache import ResultCache
 from tests.scheduler.objects import node, pod
 
 PROFILE = default_profile()
@@ -101,7 +104,7 @@ def test_a_device_is_held_without_a_gap_while_the_watch_is_behind() -> None:
     PLUGIN.unreserve(first, "a", nodes)
     assert place(nodes, second).node == "a"
     PLUGIN.reserve(first, "a", nodes)
-    ((claim, allocation),) = inventory.reservations[first.uid]
+    ((claim, allocation, _),) = inventory.reservations[first.uid]
 
     def version(number: int, **status: Any) -> Object:
         return {**claim, "metadata": {**claim["metadata"], "resourceVersion": str(number)}, "status": status}
@@ -202,18 +205,92 @@ def after_refusal(nodes: Columns, info: PodInfo) -> Outcome:
     return PLUGIN.post_filter(PROFILE, info, nodes, place(nodes, info).failures, [], random.Random(0))
 
 
-@pytest.mark.parametrize(
-    ("resource", "is_named"),
-    [("example.com/gpu", True), ("deviceclass.resource.kubernetes.io/gpu", True), ("example.com/nic", False)],
-)
-def test_the_extended_resource_of_a_class_is_refused_by_name(resource: str, is_named: bool) -> None:
+GPU = "example.com/gpu"
+
+
+def providing(name: str, created: str = "", selects: bool = True) -> Object:
+    spec = {"extendedResourceName": GPU, "selectors": [{"cel": {"expression": str(selects).lower()}}]}
+    return {"metadata": {"name": name, "creationTimestamp": created}, "spec": spec}
+
+
+def asking(resource: str = GPU, **status: Any) -> PodInfo:
+    made = pod("p") | {"status": status}
+    made["spec"]["containers"][0]["resources"] = {"requests": {resource: "1"}}
+    return compile_pod(made)
+
+
+@pytest.mark.parametrize("resource", [GPU, "deviceclass.resource.kubernetes.io/gpu"])
+@pytest.mark.parametrize(("gates", "placed"), [((), "a"), (("DRAExtendedResource=false",), None)])
+def test_a_class_provides_extended_resources(resource: str, gates: tuple[str], placed: str | None) -> None:
+    with features.configured(gates):
+        nodes = cluster(a=gpus(1), b=[])
+        nodes.devices.set_class(providing("gpu"))
+        assert place(nodes, asking(resource)).node == placed
+
+
+def test_cached_results_follow_the_newest_class_of_a_resource() -> None:
+    nodes, cache = cluster(a=gpus(1)), ResultCache()
+    Cluster(nodes, SchedulingQueue(lambda: 0.0), ())
+    old, new, tied = providing("z", "2025"), providing("b", "2026", selects=False), providing("a", "2026")
+    for change, device_class, expected in (
+        (nodes.devices.delete_class, old, "Insufficient"),
+        (nodes.devices.set_class, new, "cannot allocate"),
+        (nodes.devices.set_class, old, "cannot allocate"),
+        (nodes.devices.set_class, tied, "a"),
+        (nodes.devices.delete_class, tied, "cannot allocate"),
+        (nodes.devices.delete_class, new, "a"),
+        (nodes.devices.delete_class, old, "Insufficient"),
+    ):
+        change(device_class)
+        decision = decide(PROFILE, asking(), nodes, random.Random(0), cache=cache)
+        assert decision.node == expected or f"1 {expected} " in decision.message
+
+
+def test_a_failed_binding_leaves_a_claim_to_delete_and_a_status_that_needs_a_new_one() -> None:
     nodes = cluster(a=gpus(1))
-    nodes.devices.set_class(
-        {"metadata": {"name": "gpu"}, "spec": {"extendedResourceName": "example.com/gpu"}}
-    )
-    asking = pod("p")
-    asking["spec"]["containers"][0]["resources"] = {"requests": {resource: "1"}}
-    assert ("extendedResourceName" in after_refusal(nodes, compile_pod(asking)).message) is is_named
+    nodes.set_node(node("b", **{GPU: "1"}))
+    nodes.devices.set_class(providing("gpu"))
+    info = asking(extendedResourceClaimStatus={"resourceClaimName": "old"})
+    leftover = for_creation(info, {"spec": {}})
+    leftover["metadata"]["name"] = "old"
+    nodes.devices.set_claim(leftover)
+    assert after_refusal(nodes, info).leftover_claim == leftover
+    nodes.devices.delete_claim(leftover)
+    assert {place(nodes, info, seed).node for seed in range(10)} == {"a"}
+
+
+@pytest.mark.parametrize(
+    ("selector", "expected"),
+    [
+        (None, "[d0]"),
+        ({}, "cannot allocate"),
+        ({"driver": "other.example"}, "[d0]"),
+        ({"driver": "gpu.example", "pool": "b"}, "[d0]"),
+        ({"pool": "a", "device": "d0"}, "[d1]"),
+    ],
+)
+@pytest.mark.parametrize("is_newer_than_slice", [False, True])
+def test_a_rule_taints_what_it_selects(
+    selector: Object | None, expected: str, is_newer_than_slice: bool
+) -> None:
+    nodes = cluster(a=gpus(2))
+    spec = {"deviceSelector": selector, "taint": {"key": "hot", "effect": "NoSchedule"}}
+    nodes.devices.set_taint_rule({"metadata": {"name": "r"}, "spec": spec})
+    if not is_newer_than_slice:
+        nodes.devices.set_slice(slice_of("a", gpus(2)))
+    assert expected in outcome(nodes, claiming(nodes, "p", wanted()))
+
+
+def test_a_configuration_for_all_requests_names_none() -> None:
+    nodes = cluster(a=gpus(2))
+    configs = [{"requests": names, "opaque": {}} for names in (["r0", "r1"], ["r1"], [])]
+    PLUGIN.reserve(claiming(nodes, "p", wanted(), wanted(), config=configs), "a", nodes)
+    (reservation,) = nodes.devices.reservations["uid-p"]
+    assert [each.get("requests") for each in reservation.allocation["devices"]["config"]] == [
+        None,
+        ["r1"],
+        None,
+    ]
 
 
 def test_reservations_of_failed_bindings_block_nobody() -> None:
@@ -238,7 +315,7 @@ def test_reservations_of_failed_bindings_block_nobody() -> None:
 def test_a_failing_selector_counts_only_on_a_feasible_node() -> None:
     nodes = cluster(a=gpus(1), b=[{"name": "bare"}])
     info = claiming(nodes, "p", wanted(test="index == 0"))
-    with pytest.raises(PluginError, match="no such key: index"):
+    with pytest.raises(PluginError, match=r"on device gpu.example/b/bare: .*no such key: index.*orValue"):
         place(nodes, info)
     nodes.set_node({**node("b"), "spec": {"unschedulable": True}})
     assert place(nodes, info).node == "a"
@@ -317,7 +394,7 @@ def outcome(nodes: Columns, info: PodInfo) -> str:
     if decision.node is None:
         return decision.message
     PLUGIN.reserve(info, "a", nodes)
-    results = (allocation["devices"]["results"] for _, allocation in nodes.devices.reservations[info.uid])
+    results = (allocation["devices"]["results"] for _, allocation, _ in nodes.devices.reservations[info.uid])
     return f"[{' '.join(result['device'] for result in itertools.chain.from_iterable(results))}]"
 
 

@@ -100,6 +100,18 @@ def test_an_attempt_continues_the_trace_of_its_pod() -> None:
     ]
 
 
+@pytest.mark.parametrize(("codes", "is_bound"), [([500, 503, 201], True), ([503] * 4, False), ([403], False)])
+def test_a_binding_is_repeated_after_a_brief_fault(
+    codes: list[int], is_bound: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(binding, "BIND_RETRY_DELAYS", (0, 0, 0))
+    responses = (json(code, {"kind": "Status", "code": code}) for code in codes)
+    api, made = Api(lambda _: next(responses)), cluster("n1")
+    made.add_pod(pod("p"))
+    asyncio.run(drive(api, made, lambda: len(made.queue) == 0 or bool(api.patched)))
+    assert (len(api.bound), "default/p" in made.columns.pods) == (len(codes), is_bound)
+
+
 def nonsense(_: Request) -> Response:
     return Response(200, content=b"<html>no JSON</html>")
 

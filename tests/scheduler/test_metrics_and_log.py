@@ -40,8 +40,8 @@ BEFORE_PREEMPTION = {
     "scheduler_pending_pods backoff": 0,
     "scheduler_pending_pods gated": 1,
     "scheduler_pending_pods unschedulable": 1,
-    "scheduler_queue_incoming_pods_total UnschedulablePodAdd active": 3,
-    "scheduler_queue_incoming_pods_total UnschedulablePodAdd unschedulable": 1,
+    "scheduler_queue_incoming_pods_total UnscheduledPodAdd active": 3,
+    "scheduler_queue_incoming_pods_total UnscheduledPodAdd unschedulable": 1,
     "scheduler_queue_incoming_pods_total ScheduleAttemptFailure unschedulable": 1,
     f"{POINT} PreEnqueue default-scheduler Success": 4,
     f"{POINT} PreFilter default-scheduler Success": 3,
@@ -66,7 +66,7 @@ AFTER_PREEMPTION = {
     "scheduler_schedule_attempts_total default-scheduler scheduled": 4,
     "scheduler_preemption_victims_sum": 1,
     "scheduler_pending_pods gated": 0,
-    "scheduler_queue_incoming_pods_total UnschedulablePodUpdatePodSchedulingGatesEliminated active": 1,
+    "scheduler_queue_incoming_pods_total TargetPodUpdatePodSchedulingGatesEliminated active": 1,
     f"{POINT} PostFilter default-scheduler Success": 1,
 }
 LINES = [

@@ -174,7 +174,7 @@ def test_default_constraints_may_be_hard_or_absent() -> None:
         ("NodeResourcesFit", {"ignoredResources": "a"}, "ignoredResources: must be a list"),
         ("PodTopologySpread", spread_over("a zone"), "defaultConstraints[0].topologyKey"),
         ("InterPodAffinity", {"ignorePreferredTermsOfExistingPods": "false"}, "true or false"),
-        ("VolumeBinding", {"shape": []}, "shape: not supported"),
+        ("VolumeBinding", {"shape": [{"score": 11}]}, "shape[0].score"),
         ("DefaultPreemption", {"kind": "OtherArgs"}, "kind"),
     ],
 )

@@ -187,7 +187,7 @@ def test_each_arrival_is_reported_with_its_cause() -> None:
     clock.now += 300
     queue.pop()
     assert arrivals == [
-        "active UnschedulablePodAdd",
+        "active UnscheduledPodAdd",
         "unschedulable ScheduleAttemptFailure",
         "backoff NodeAdd",
         "active PopFromBackoffQ",

@@ -12,6 +12,8 @@ import pytest
 from apimachinery import errors
 from apimachinery.objects import Object
 from apimachinery.persistentvolumes import BIND_COMPLETED, SELECTED_NODE
+from componentbase import features
+from scheduler import pluginargs
 from scheduler.columns import Columns
 from scheduler.config import API_VERSION, default_profile, parse
 from scheduler.core import decide
@@ -102,6 +104,47 @@ def test_a_bound_volume_draws_the_pod_to_its_nodes() -> None:
 def capacity(host: str, size: str, **more: Any) -> Object:
     place = {"matchLabels": {"kubernetes.io/hostname": host}} if host else {}
     return {"storageClassName": "late", "nodeTopology": place, "capacity": size, **more}
+
+
+PACKING = {"shape": [{"utilization": 0, "score": 0}, {"utilization": 100, "score": 10}]}
+
+
+@pytest.mark.parametrize(
+    ("claims", "volumes", "args", "expected"),
+    [
+        (["a"], (), {}, [50, 75, 90]),
+        (["a"], (), PACKING, [50, 25, 10]),
+        (["a", "b"], (), {}, [0, 50, 80]),
+        (["a", "b"], (volume("v", "n2", size="5Gi"),), {}, [0, 50, 80]),
+        (["a"], (volume("v", "n0", size="20Gi"), volume("w", "n2")), {}, [95, 75, 0]),
+    ],
+)
+def test_the_score_follows_the_share_of_storage_in_use(
+    claims: list[str], volumes: tuple[Object, ...], args: Object, expected: list[int]
+) -> None:
+    columns = cluster(*map(claim, claims), volumes=volumes, cls=storage_class("disks.example.com"))
+    columns.volumes.csi_drivers["disks.example.com"] = {"spec": {"storageCapacity": True}}
+    for host, size in (("n2", "10Gi"), ("n1", "4Gi"), ("", "2Gi")):
+        columns.volumes.capacities[host] = compile_capacity(capacity(host, size))
+    plugin: Any = pluginargs.make("VolumeBinding", args)
+    assert plugin.score(wants(*claims), columns, columns.every).tolist() == expected
+    with features.configured((), ["1.36"]):
+        assert plugin.score(wants(*claims), columns, columns.every) is None
+
+
+def test_a_shape_needs_its_gate() -> None:
+    with features.configured((), ["1.36"]), pytest.raises(ValueError, match="StorageCapacityScoring"):
+        pluginargs.make("VolumeBinding", PACKING)
+
+
+@pytest.mark.parametrize(("version", "feasible"), [("1.37", 1), ("1.36", 3)])
+def test_a_driver_can_demand_to_be_on_the_node(version: str, feasible: int) -> None:
+    columns = cluster(claim(), cls=storage_class("disks.example.com"))
+    columns.volumes.csi_drivers["disks.example.com"] = {"spec": {"preventPodSchedulingIfMissing": True}}
+    for name, driver in (("n0", "other.example.com"), ("n1", "disks.example.com")):
+        columns.volumes.csi_nodes[name] = {"spec": {"drivers": [{"name": driver}]}}
+    with features.configured((), [version]):
+        assert place(columns, wants("data")).feasible == feasible
 
 
 def test_a_new_volume_needs_a_node_with_enough_storage() -> None:

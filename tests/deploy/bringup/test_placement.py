@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from apimachinery import extendedresources
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy.bringup.placement import Placement
@@ -60,6 +61,17 @@ NEAR = {"topologyKey": HOSTNAME, "labelSelector": {}, "namespaceSelector": {"mat
 APART = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [NEAR]}}
 TEAM = stored(objects.NAMESPACES, {"metadata": {"name": "default", "labels": {"team": "a"}}})
 DEVICE = {"resourceClaims": [{"name": "c", "resourceClaimName": "b"}]}
+RULE = {"deviceSelector": {}, "taint": {"key": "hot", "effect": "NoSchedule"}}
+DEVICE_TAINT = stored(objects.DEVICE_TAINT_RULES, {"metadata": {"name": "r"}, "spec": RULE})
+EXTENDED = pod("leaving")
+EXTENDED["spec"]["containers"][0]["resources"] = {
+    "requests": {f"{extendedresources.IMPLICIT_PREFIX}gpu": "1"}
+}
+OWNED = {
+    "annotations": {extendedresources.GENERATED: "true"},
+    "ownerReferences": [{"kind": "Pod", "uid": "leaving", "controller": True}],
+}
+GENERATED = stored(objects.RESOURCE_CLAIMS, {"metadata": {"name": "g", "namespace": "default", **OWNED}})
 EPHEMERAL = pod("db-0")
 EPHEMERAL["spec"]["volumes"] = [{"name": "v", "ephemeral": {"volumeClaimTemplate": {}}}]
 
@@ -89,6 +101,9 @@ EPHEMERAL["spec"]["volumes"] = [{"name": "v", "ephemeral": {"volumeClaimTemplate
         ({}, EPHEMERAL, ""),
         (with_device("leaving"), pod("db-0", **DEVICE), ""),
         (with_device("staying"), pod("db-0", **DEVICE), "claims"),
+        (with_device("leaving") | DEVICE_TAINT, pod("db-0", **DEVICE), "claims"),
+        (with_device("leaving") | GENERATED, EXTENDED, ""),
+        (with_device("staying") | GENERATED, EXTENDED, "claims"),
     ],
 )
 def test_whether_a_pod_fits(others: Stored, moving: Object, reason: str) -> None:

@@ -24,7 +24,7 @@
 - expect Pod/p: {node: $ns-a}
 .refused: &refused
 - create Pod/p: {devices: [c]}
-- expect Pod/p: {refusal: "* 2 cannot allocate all claims*. still not schedulable, preemption: *"}
+- expect Pod/p: {refusal: "* 2 cannot allocate all claims*. *preemption: *"}
 .full: &full
 - *four
 - create ResourceClaim/held: {<<: *one, wants.count: 4}
@@ -251,7 +251,7 @@ the-class-comes-later:
 - create ResourceSlice/$ns: *slice
 - create ResourceClaim/c: *one
 - create Pod/p: {devices: [c]}
-- expect Pod/p: {refusal: "*: request r: device class $ns does not exist. no new claims to deallocate, preemption: *"}
+- expect Pod/p: {refusal: "*: request r: device class $ns does not exist. *preemption: *"}
 - *class
 - expect Pod/p: {node: $ns-a}
 
@@ -354,7 +354,7 @@ admin-access-takes-nothing-away:
 a-used-claim-ties-pods-to-its-node:
 - *full
 - create Pod/p: {<<: *on-b, devices: [held]}
-- expect Pod/p: {refusal: "* 1 resourceclaim not available on the node*. still not schedulable, *"}
+- expect Pod/p: {refusal: "* 1 resourceclaim not available on the node*. *preemption: *"}
 
 an-unused-allocation-is-given-up:
 - *four

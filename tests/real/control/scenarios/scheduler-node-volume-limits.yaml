@@ -41,3 +41,14 @@ another-drivers-limit-does-not-count:
 - *two
 - create Pod/p: {claims: [c, d]}
 - expect Pod/p: {ready: true}
+
+a-driver-can-keep-pods-off-nodes-that-lack-it:
+  since: 37
+  steps:
+  - nodes: [a]
+  - create CSIDriver/$ns: {spec.preventPodSchedulingIfMissing: true}
+  - *two
+  - create Pod/p: {claims: [c]}
+  - expect Pod/p: {refusal: "*1 $ns CSI driver is not installed on the node*"}
+  - create CSINode/$ns-a: {spec.drivers: [{name: $ns, nodeID: a}]}
+  - expect Pod/p: {node: $ns-a}

@@ -207,3 +207,15 @@ an-ephemeral-claim-that-cannot-be-created:
 - deny persistentvolumeclaims: CREATE
 - create Pod/p: *ephemeral
 - expect Pod/p: {refusal: '*waiting for ephemeral volume controller to create the persistentvolumeclaim "p-v"*'}
+
+the-node-with-the-most-free-storage-wins:
+  since: 37
+  steps:
+  - *dynamic
+  - create CSIDriver/$ns: {spec.storageCapacity: true}
+  - create CSIStorageCapacity/a: {storageClassName: $ns, capacity: 1Gi, nodeTopology.matchLabels.kubernetes.io/hostname: $ns-a}
+  - create CSIStorageCapacity/b: {storageClassName: $ns, capacity: 9Gi, nodeTopology.matchLabels.zone: two}
+  - *claim
+  - keep PersistentVolumeClaim/c: 1
+  - create Pod/p: {cpu: 1, claims: [c]}
+  - expect PersistentVolumeClaim/c: {annotations.volume.kubernetes.io/selected-node: $ns-b}
