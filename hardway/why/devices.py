@@ -10,7 +10,14 @@ from hardway.why import components as by
 from hardway.why import daemons
 from hardway.why.chain import Chain, Step, count
 from hardway.why.clusterstate import ClusterState, said
-from kubeclient.resources import DEVICECLASSES, PODS, RESOURCECLAIMS, RESOURCECLAIMTEMPLATES, RESOURCESLICES
+from kubeclient.resources import (
+    DEVICECLASSES,
+    DEVICETAINTRULES,
+    PODS,
+    RESOURCECLAIMS,
+    RESOURCECLAIMTEMPLATES,
+    RESOURCESLICES,
+)
 
 FIELD = "resourceClaims"
 MAX_NAMED = 5
@@ -59,8 +66,9 @@ def refused(cluster: ClusterState, pod: Object, words: str) -> Chain:
     if "not available on the node" in words:
         return next((_tied(obj) for obj in claims if _devices(obj)), [])
     unallocated = [obj for obj in claims if not _devices(obj)]
-    if unallocated and "cannot allocate all claims" in words:
-        return _shortage(cluster, pod if len(unallocated) > 1 else unallocated[0])
+    # A pod without claims can still need devices, for an extended resource that a class provides.
+    if (unallocated or not _claim_names(pod)) and "cannot allocate all claims" in words:
+        return _shortage(cluster, unallocated[0] if len(unallocated) == 1 else pod)
     return []
 
 
@@ -128,6 +136,10 @@ def _shortage(cluster: ClusterState, obj: Object) -> Chain:
     words = f"Drivers publish {count(published, 'device')}, and claims have allocated {len(holders)}."
     if holders:
         words += f" See {', '.join(sorted(set(holders))[:MAX_NAMED])}."
+    if rules := cluster.find(DEVICETAINTRULES):
+        words += (
+            f" DeviceTaintRules may keep pods off the others: {', '.join(map(o.name, rules[:MAX_NAMED]))}."
+        )
     advice = (
         f"Compare counts, selectors and constraints with `{kubectl('get resourceslices -o yaml')}`. "
         "Pods are never preempted to free their devices."

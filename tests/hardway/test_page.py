@@ -23,7 +23,7 @@ def test_the_page_leads_from_a_test_to_a_bug_and_its_correction(python: Path, tm
 @pytest.mark.needs("kubectl")
 def test_the_pod_of_the_page_on_devices_gets_the_large_gpu(python: Path, tmp_path: Path) -> None:
     blocks = tutorial.blocks("devices.md")
-    assert len(blocks) == 3
+    assert len(blocks) == 5
     follow(blocks, python, tmp_path)
 
 

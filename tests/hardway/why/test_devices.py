@@ -46,7 +46,7 @@ def test_no_shortage_is_claimed_without_evidence(claim: Object, words: str, forb
     )
 
 
-@pytest.mark.parametrize(("names", "blamed"), [("a", "ResourceClaim"), ("ab", "Pod")])
+@pytest.mark.parametrize(("names", "blamed"), [("a", "ResourceClaim"), ("ab", "Pod"), ("", "Pod")])
 def test_a_shortage_is_blamed_on_a_claim_only_if_there_is_no_other(names: str, blamed: str) -> None:
     waiting = pod({}, resourceClaims=[{"name": name, "resourceClaimName": name} for name in names])
     claims = [made(r.RESOURCECLAIMS, name, spec=WANTS_GPU) for name in names]
@@ -55,6 +55,13 @@ def test_a_shortage_is_blamed_on_a_claim_only_if_there_is_no_other(names: str, b
     (step,) = api.ask(lambda cluster: devices.refused(cluster, waiting, SHORTAGE))
     assert step.obj["kind"] == blamed
     assert step.words.endswith("claims have allocated 0.")
+
+
+def test_a_shortage_names_the_taint_rules() -> None:
+    published = made(r.RESOURCESLICES, spec={"devices": [{"name": "d"}]})
+    api = reader([GPU_CLAIM, CLASS, published, made(r.DEVICETAINTRULES, "repair")])
+    (step,) = api.ask(lambda cluster: devices.refused(cluster, without_gpu(), SHORTAGE))
+    assert step.words.endswith("off the others: repair.")
 
 
 def test_the_consumers_are_the_pods_of_the_reservation() -> None:
