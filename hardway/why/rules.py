@@ -13,6 +13,7 @@ from hardway.why import (
     access,
     autoscalers,
     budgets,
+    certificates,
     claimuse,
     deletion,
     devices,
@@ -72,6 +73,7 @@ RULES: Mapping[tuple[str, str], Rule] = {
     ("admissionregistration.k8s.io", "MutatingWebhookConfiguration"): webhooks.configuration,
     ("admissionregistration.k8s.io", "ValidatingWebhookConfiguration"): webhooks.configuration,
     ("certificates.k8s.io", "CertificateSigningRequest"): access.signing_request,
+    ("certificates.k8s.io", "PodCertificateRequest"): certificates.request,
 }
 
 

@@ -6,8 +6,8 @@ import re
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from hardway.why import certificates, devices, hostpaths, messages, references
 from hardway.why import components as by
-from hardway.why import devices, hostpaths, messages, references
 from hardway.why.chain import Chain, Step
 from hardway.why.clusterstate import ClusterState, author, said
 from hardway.why.containers import GENERATED, Container
@@ -95,7 +95,8 @@ def setup_failure(cluster: ClusterState, pod: Object) -> Chain:
     advice = (
         unshared or references.advice_for(cluster, pod, words) or messages.advice_for(SETUP_ADVICE, words)
     )
-    return [Step(pod, title, author(warnings[0]), words, advice, field)]
+    cause = certificates.mount_failure(cluster, pod, words)
+    return [Step(pod, title, author(warnings[0]), words, advice, field), *cause]
 
 
 def not_started(cluster: ClusterState, container: Container, reason: str, words: str) -> Step:
