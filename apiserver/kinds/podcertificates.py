@@ -30,6 +30,7 @@ REFRESH_MARGIN = 600  # the least seconds between the start of the renewal and e
 MAX_UID, MAX_REQUEST_BYTES, MAX_CHAIN_BYTES = 128, 10 * 1024, 100 * 1024
 DECISIONS = ("Issued", "Denied", "Failed")
 STUB, CHAIN = "spec.stubPKCS10Request", "status.certificateChain"
+_UNPARSABLE = "must be a valid PKCS#10 CSR"
 _CURVES = (ec.SECP256R1, ec.SECP384R1, ec.SECP521R1)
 _ATOMS = r"[^\s\"(),.:;<>@\[\\\]]+(\.[^\s\"(),.:;<>@\[\\\]]+)*"
 _MAIL_ADDRESS = re.compile(rf'({_ATOMS}|"[^"]+")@({_ATOMS}|\[[\d.]+\])')
@@ -69,10 +70,11 @@ def _stub_fault(der: bytes) -> Cause | None:
         stub = x509.load_der_x509_csr(der)
         key, is_signed = stub.public_key(), has_valid_signature(stub)
     except ValueError, UnsupportedAlgorithm, x509.InvalidVersion:
-        return field.invalid_without_value(STUB, "must be a valid PKCS#10 CSR")
+        return field.invalid_without_value(STUB, _UNPARSABLE)
     if isinstance(key, ec.EllipticCurvePublicKey) and not isinstance(key.curve, _CURVES):
-        detail = "elliptic public keys must use curve P256, P384, or P521"
-        return field.invalid(STUB, f"curve P-{key.key_size}", detail)
+        if not isinstance(key.curve, ec.SECP224R1):  # the only other curve that Go can parse
+            return field.invalid_without_value(STUB, _UNPARSABLE)
+        return field.invalid(STUB, "curve P-224", "elliptic public keys must use curve P256, P384, or P521")
     if isinstance(key, rsa.RSAPublicKey) and (bits := (key.key_size + 7) // 8 * 8) not in (3072, 4096):
         return field.invalid(STUB, f"{bits}-bit modulus", "RSA keys must have modulus size 3072 or 4096")
     if not isinstance(key, ec.EllipticCurvePublicKey | rsa.RSAPublicKey | ed25519.Ed25519PublicKey):

@@ -17,6 +17,8 @@ from controllers.accounttokens import TokensController
 from controllers.autoscaling import HorizontalPodAutoscalerController
 from controllers.bootstraptokens import BootstrapSigner, TokenCleaner
 from controllers.certificates import CSRApprover, CSRCleaner, CSRSigner
+from controllers.certificates.podrequests import PodCertificateRequestCleaner
+from controllers.certificates.trustbundles import API_SERVER_SIGNER, ServingTrustBundlePublisher
 from controllers.clusterroleaggregation import ClusterRoleAggregationController
 from controllers.deployment import DeploymentController
 from controllers.disruption import DisruptionController
@@ -48,6 +50,7 @@ from tests.controllers.faults.workloads import (
     replicasets,
     sized,
 )
+from tests.support import podpki
 
 CONFIG: Object = {"metadata": {"name": "one"}, "data": {"a": "b"}}
 
@@ -147,6 +150,29 @@ async def only_the_other_is_left(api: Admin) -> bool:
 
 async def issued(api: Admin) -> bool:
     return bool(o.status(await api.get(r.CERTIFICATESIGNINGREQUESTS, "csr")).get("certificate"))
+
+
+ROOT_CA, OTHER_CA = (podpki.pem_of(podpki.new_authority()) for _ in range(2))
+
+
+async def outdated_bundle(api: Admin) -> None:
+    old = podpki.bundle("kubernetes.io:kube-apiserver-serving:old", OTHER_CA, API_SERVER_SIGNER)
+    for bundle in (old, podpki.bundle("foreign", OTHER_CA)):
+        await api.create(r.CLUSTERTRUSTBUNDLES, bundle)
+
+
+async def changed_bundle(api: Admin) -> None:
+    _, own = await api.all(r.CLUSTERTRUSTBUNDLES)
+    await api.patch(r.CLUSTERTRUSTBUNDLES, o.name(own), {"spec": {"trustBundle": OTHER_CA}})
+
+
+async def published(api: Admin) -> bool:
+    texts = [each["spec"]["trustBundle"] for each in await api.all(r.CLUSTERTRUSTBUNDLES)]
+    return texts == [OTHER_CA, ROOT_CA]
+
+
+async def no_pod_requests(api: Admin) -> bool:
+    return not await api.all(r.PODCERTIFICATEREQUESTS)
 
 
 async def no_requests(api: Admin) -> bool:
@@ -375,6 +401,17 @@ STORIES = {
         options=with_keys,
         step=120.0,
         leaves_nothing=True,
+    ),
+    "pod certificate requests": Story(
+        [PodCertificateRequestCleaner],
+        [Phase(created(r.PODCERTIFICATEREQUESTS, podpki.request()), no_pod_requests)],
+        step=120.0,
+        leaves_nothing=True,
+    ),
+    "serving trust bundle": Story(
+        [ServingTrustBundlePublisher],
+        [Phase(outdated_bundle, published), Phase(changed_bundle, published)],
+        options=lambda _: Options(root_ca_pem=ROOT_CA),
     ),
     "bootstrap tokens": Story([BootstrapSigner, TokenCleaner], [Phase(tokens_and_cluster_info, signed)]),
     "endpoints and slices": Story(

@@ -28,7 +28,7 @@ the top-level keys of a body are paths. `paths.py` has the short paths (`image`,
 | `report T: unready` | reports for pods as for that image, or `{state: ok, ago: 60, restarts: 2}` |
 | `report Node/$ns-a: Unknown` | sets the condition Ready. The fake kubelet serves only Ready nodes |
 | `stop: manager`, `start: scheduler`, `restart: ...` | scenarios with the same ones wait for each other |
-| `set x: $(Pod/p uid)` | remembers a value as `$x`. There are also `$ns` and times such as `$(now-30)` |
+| `set x: $(Pod/p uid)` | remembers a value as `$x`. Others: `$ns`, `$(now-30)`, and `$(stub)`, a pod's CSR |
 | `expect T: BODY` | waits for it. `within: 90` changes the timeout; `after: 8` fails if it comes sooner |
 | `keep T: BODY` | waits for it, and then it must hold for 2 s, or `for: 10` |
 | `always T: BODY` | must hold from now on, after every change |

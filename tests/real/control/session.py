@@ -17,6 +17,7 @@ from kubeclient.resources import GVR
 from tests.real.control import certificates
 from tests.real.control.cache import Cache, View
 from tests.real.control.paths import Target, read
+from tests.support import podpki
 
 SHARED = "shared"
 """The name and the pool of the node for scenarios without nodes."""
@@ -97,6 +98,8 @@ class Session:
             return o.format_micro_time(time.time())
         if expression.startswith("now"):
             return o.format_time(time.time() + float(expression[3:] or 0))
+        if expression == "stub":
+            return podpki.stub()
         if expression.startswith("request "):
             return certificates.request(*expression.split()[1:])
         target, _, path = (await self.expand(expression)).rpartition(" ")

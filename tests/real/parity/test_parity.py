@@ -36,8 +36,9 @@ NOT_PLAYED = {
         PodSpec.topologySpreadConstraints SecurityContext.windowsOptions VolumeResourceRequirements.limits
     """,
     "admission sets them, from the class that a scenario names": "PodSpec.overhead PodSpec.priority",
-    "their gates are off in 1.36": """
-        Lifecycle.stopSignal VolumeProjection.clusterTrustBundle VolumeProjection.podCertificate
+    "its gate is off": "Lifecycle.stopSignal",
+    "they need a signer, and conformance specs cover them": """
+        VolumeProjection.clusterTrustBundle VolumeProjection.podCertificate
     """,
     "our kubelet refuses them by name": """
         Volume.awsElasticBlockStore Volume.azureDisk
