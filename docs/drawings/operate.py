@@ -256,6 +256,26 @@ def csi() -> Canvas:
     return canvas
 
 
+def mtls() -> Canvas:
+    canvas = Canvas("The kubelet gets a certificate for a pod, and the key stays on the node", 250)
+    canvas.host(Box(10, 10, 170, 230), "a worker")
+    canvas.host(Box(290, 10, 220, 230), "the API")
+    kubelet, volume, signer = Box(24, 44, 142, 116), Box(24, 186, 142, 44), Box(620, 44, 130, 116)
+    canvas.part(kubelet, "kubelet", "makes the key")
+    canvas.file(volume, "the pod's volume", "in memory")
+    canvas.file(Box(304, 44, 192, 68), "PodCertificateRequest")
+    canvas.file(Box(304, 126, 192, 34), "ClusterTrustBundle")
+    canvas.part(signer, "signer", "has its own CA", look=NEW)
+    _message(canvas, 166, 304, 62, "1. public key")
+    _message(canvas, 620, 496, 78, "2. certificate", NEW)
+    _message(canvas, 304, 166, 100, "3. certificate")
+    _message(canvas, 620, 496, 143, "CA", NEW)
+    _message(canvas, 304, 166, 143, "CA")
+    canvas.arrow(kubelet.bottom, volume.top)
+    canvas.text((103, 173), "4. writes", "small left")
+    return canvas
+
+
 def ingress() -> Canvas:
     canvas = Canvas("One proxy serves many applications", 250)
     canvas.host(Box(310, 10, 190, 230), "the pod ingress")
@@ -319,5 +339,5 @@ def chaos() -> Canvas:
 def pictures() -> dict[str, Canvas]:
     """Return each picture under the name of its lab's page."""
     failures = (worker, members, backup, certificates, requests, chaos)
-    changes = (drain, join, upgrade, static, kubeadm, overlay, csi, ingress)
+    changes = (drain, join, upgrade, static, kubeadm, overlay, csi, mtls, ingress)
     return {f"operate-{draw.__name__}": draw() for draw in (*failures, *changes)}

@@ -48,6 +48,7 @@ PARTS: dict[str, tuple[Entry, ...]] = {
         Entry("kubeadm"),
         Entry("overlay"),
         Entry("csi"),
+        Entry("mtls"),
         Entry("ingress"),
         Entry("requests", is_simulated=True),
         Entry("chaos"),
