@@ -33,7 +33,8 @@ def fill(root: Path, names: Iterable[str]) -> Path:
 
 
 def files(root: Path) -> set[str]:
-    return {str(path.relative_to(root)) for path in root.rglob("*") if path.is_file()} - {folder.MARK}
+    found = {str(path.relative_to(root)) for path in root.rglob("*") if path.is_file()}
+    return found - {folder.MARK, folder.VERSION}
 
 
 @pytest.mark.parametrize(

@@ -68,7 +68,7 @@ def test_members_that_a_backup_cannot_have_are_not_unpacked(tmp_path: Path) -> N
     [
         (ABOUT | {"format": "4"}, {}, "does not specify a format"),
         (ABOUT | {"format": 0}, {}, "does not specify a format"),
-        ({"format": archive.FORMAT + 1, "new": 1}, {}, "has format 6, but only formats up to 5"),
+        ({"format": archive.FORMAT + 1, "new": 1}, {}, "has format 7, but only formats up to 6"),
         (ABOUT | {"loaded": ["a", 1]}, {}, "a field of the wrong type"),
         (ABOUT | {"pushed": ["localhost:1/a", "../../b"]}, {}, "a pushed image from another registry"),
         (ABOUT, {"addons": {"a.yaml": "", "/etc/passwd": ""}}, "addons.json refers to a file outside"),

@@ -6,16 +6,18 @@ from dataclasses import replace
 
 import pytest
 
-from componentbase import installed
+from componentbase import installed, version
 from deploy.access import runtimes
 from deploy.bringup.settlement import settle
 from deploy.gateway import egress
 from deploy.system import rootless
 from deploy.topology import TopologyError
-from tests.deploy.bringup.stubhosts import SMALL, TemporaryState
+from tests.deploy.bringup import stubhosts
+from tests.deploy.bringup.stubhosts import TemporaryState
 from tests.support.privatemachine import PrivateMachine
 
 pytestmark = pytest.mark.needs("root")
+SMALL = replace(stubhosts.SMALL, kept_version=version.NEWEST)
 AUTO = replace(SMALL, runtime="auto")
 OPEN = replace(SMALL, network=replace(SMALL.network, outside="machine"))
 
