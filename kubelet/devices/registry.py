@@ -44,6 +44,8 @@ class Resource:
 
     plugin: Plugin | None = None
     devices: dict[str, pb.Device] = field(default_factory=dict)
+    offers: dict[Plugin, dict[str, pb.Device]] = field(default_factory=dict)
+    """The devices of each connected plugin. During an update there are two, and the newer one counts."""
     lost_at: float = 0.0
     """Since when there is no plugin (monotonic)."""
 
@@ -61,7 +63,7 @@ class Registry:
         self._directory = root / DIRECTORY
         self._clock = clock
         self._tasks = tasks
-        self._watches: dict[str, asyncio.Task[None]] = {}
+        self._watches: dict[tuple[str, Path], asyncio.Task[None]] = {}  # by resource and endpoint
         self._watches_by_socket: dict[Path, asyncio.Task[None]] = {}  # for the plugin manager
         self.resources: dict[str, Resource] = {}
         self.changed = asyncio.Event()
@@ -122,32 +124,35 @@ class Registry:
             offered = ", ".join(about.supported_versions) or "no version"
             raise DeviceError(f"plugin {about.name} supports {offered}, but {API_VERSION} is needed")
         _check_resource_name(about.name)
-        await self._connect_plugin(about.name, Path(about.endpoint.removeprefix("unix://") or socket))
-        self._watches_by_socket[socket] = self._watches[about.name]
+        endpoint = Path(about.endpoint.removeprefix("unix://") or socket)
+        self._watches_by_socket[socket] = await self._connect_plugin(about.name, endpoint)
         log.info("Registered device plugin", extra={"resourceName": about.name})
 
     async def deregister(self, socket: Path) -> None:
         self._watches_by_socket.pop(socket).cancel()
 
-    async def _connect_plugin(self, name: str, socket: Path) -> None:
+    async def _connect_plugin(self, name: str, socket: Path) -> asyncio.Task[None]:
         plugin = Plugin(socket)
         try:
             await plugin.read_options()
         except BaseException:
             await plugin.close()
             raise
-        # During an update, the new plugin can register before the old one has gone.
-        if name in self._watches:
-            self._watches[name].cancel()
+        key = (name, socket)
+        if key in self._watches:  # the new plugin has taken the socket of the old one
+            self._watches[key].cancel()
         resource = self.resources.setdefault(name, Resource())
         resource.plugin = plugin
-        self._watches[name] = self._tasks.spawn(
-            f"devices/{name}", self._follow_plugin(name, resource, plugin)
-        )
+        watch = self._tasks.spawn(f"devices/{name}", self._follow_plugin(name, resource, plugin))
+        self._watches[key] = watch
+        watch.add_done_callback(lambda _: self._watches.get(key) is watch and self._watches.pop(key))
+        return watch
 
     async def _follow_plugin(self, name: str, resource: Resource, plugin: Plugin) -> None:
         def replace_devices(devices: Sequence[pb.Device]) -> None:
-            listed = {device.ID: device for device in devices}
+            listed = resource.offers[plugin] = {device.ID: device for device in devices}
+            if resource.plugin is not plugin:
+                return
             resource.devices = listed
             fields = {
                 "resourceName": name,
@@ -164,10 +169,13 @@ class Registry:
                 "ListAndWatch ended unexpectedly for device plugin", extra={"resource": name, "err": error}
             )
         finally:
+            resource.offers.pop(plugin, None)
             if resource.plugin is plugin:
-                resource.plugin = None
+                # If an update has failed, the older plugin takes over again.
+                resource.plugin, resource.devices = next(
+                    reversed(resource.offers.items()), (None, resource.devices)
+                )
                 resource.lost_at = self._clock.monotonic()
-                del self._watches[name]
                 self.changed.set()
             await plugin.close()
 
