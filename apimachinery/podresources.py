@@ -20,6 +20,7 @@ from apimachinery.quantity import ZERO, Quantity
 
 Amounts = dict[str, Quantity]
 Part = Literal["requests", "limits"]
+_PARTS: tuple[Part, ...] = ("requests", "limits")
 HUGE_PAGES = "hugepages-"
 COMPUTE = ("cpu", "memory")
 
@@ -96,7 +97,7 @@ def spec_as_held(pod: AnyObject, *, with_pod_level: bool = True) -> PodSpec:
     """The pod's spec, with the resources that it holds on its node (the option `UseStatusResources`).
 
     A pod that is asked to shrink keeps its old size until the kubelet has acted. So the largest of the
-    wanted, the allocated and the applied amounts counts. `with_pod_level` says so of `spec.resources` too.
+    wanted, the allocated and the applied totals counts. `with_pod_level` says so of `spec.resources` too.
     """
     spec: PodSpec = pod.get("spec") or {}
     status: PodStatus = pod.get("status") or {}
@@ -107,18 +108,14 @@ def spec_as_held(pod: AnyObject, *, with_pod_level: bool = True) -> PodSpec:
     pending = objects.condition(pod, "PodResizePending") or {}
     infeasible = pending.get("reason") == "Infeasible"
 
-    def as_held(container: Container) -> Container:
-        report = report_of.get(container["name"])
-        if report is None or _is_applied(container, report):
-            return container
-        return {**container, "resources": _held_resources(container, report, infeasible=infeasible)}
-
+    resizing = {
+        container["name"]: report
+        for container in containers_of(spec)
+        if (report := report_of.get(container["name"])) and not _is_applied(container, report)
+    }
     held = spec.copy()
-    held["containers"] = [as_held(container) for container in spec.get("containers") or ()]
-    held["initContainers"] = [
-        as_held(container) if is_sidecar(container) else container
-        for container in spec.get("initContainers") or ()
-    ]
+    if resizing:
+        held = _with_amounts(spec, _held_amounts(spec, resizing, infeasible=infeasible))
     if with_pod_level and spec.get("resources") and status.get("resources") is not None:
         # The status also has totals of resources that only containers state. Those stay the containers' sum.
         whole = _held_resources(spec, status, infeasible=infeasible)
@@ -135,9 +132,44 @@ def _is_applied(container: Container, report: ContainerStatus) -> bool:
     return report["resources"] == wanted and report.get("allocatedResources") == wanted.get("requests")
 
 
-def _held_resources(
-    wanted: Container | PodSpec, report: ContainerStatus | PodStatus, *, infeasible: bool
-) -> ResourceRequirements:
+def _held_amounts(
+    spec: PodSpec, resizing: Mapping[str, ContainerStatus], *, infeasible: bool
+) -> dict[str, ResourceRequirements]:
+    """The resources of these containers, each from the stage of the resize in which its total is largest.
+
+    So a pod that moves memory from one container to another never counts as having it twice.
+    """
+    allocated: dict[str, ResourceRequirements] = {
+        name: {"requests": report.get("allocatedResources") or {}} for name, report in resizing.items()
+    }
+    stages = [{name: report["resources"] for name, report in resizing.items()}, allocated]
+    if not infeasible:
+        wanted = (each for each in containers_of(spec) if each["name"] in resizing)
+        stages.append({each["name"]: each.get("resources") or {} for each in wanted})
+    held: dict[str, ResourceRequirements] = {name: {"requests": {}, "limits": {}} for name in resizing}
+    for part in _PARTS:
+        totals = [(sum_of_containers(_with_amounts(spec, stage), part), stage) for stage in stages]
+        for resource in {resource for total, _ in totals for resource in total}:
+            _, largest = max(totals, key=lambda each: each[0].get(resource, ZERO))
+            for name, resources in largest.items():
+                if resource in (resources.get(part) or {}):
+                    held[name][part][resource] = resources[part][resource]
+    return held
+
+
+def _with_amounts(spec: PodSpec, of_containers: Mapping[str, ResourceRequirements]) -> PodSpec:
+    def changed(container: Container) -> Container:
+        resources = of_containers.get(container["name"])
+        return container if resources is None else {**container, "resources": resources}
+
+    return {
+        **spec,
+        "containers": list(map(changed, spec.get("containers") or ())),
+        "initContainers": list(map(changed, spec.get("initContainers") or ())),
+    }
+
+
+def _held_resources(wanted: PodSpec, report: PodStatus, *, infeasible: bool) -> ResourceRequirements:
     # The node never grants an infeasible resize, so what that wants does not count.
     requests = {} if infeasible else stated_by(wanted, "requests")
     limits = {} if infeasible else stated_by(wanted, "limits")

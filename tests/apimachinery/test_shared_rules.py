@@ -69,7 +69,12 @@ INFEASIBLE = [{"type": "PodResizePending", "reason": "Infeasible"}]
             "2",
         ),
         ({"initContainers": [sidecar("1")]}, {"initContainerStatuses": [sized("2")]}, "2"),
-        ({"initContainers": [sized("1")]}, {"initContainerStatuses": [sized("2")]}, "1"),
+        ({"initContainers": [sized("1")]}, {"initContainerStatuses": [sized("2")]}, "2"),
+        (
+            {"containers": [sized("1"), sized("3") | {"name": "other"}]},
+            {"containerStatuses": [sized("3"), sized("1") | {"name": "other"}]},
+            "4",
+        ),
         (sized("1"), sized("2", allocatedResources=BOTH), "2"),
     ],
 )
