@@ -120,7 +120,7 @@ def qualified_name(value: str) -> Sequence[str]:
     found: list[str] = []
     if "/" in prefix:
         return (
-            f"a qualified name {_QUALIFIED_TEXT} with an optional DNS subdomain prefix and '/' "
+            f"a valid label key {_QUALIFIED_TEXT} with an optional DNS subdomain prefix and '/' "
             "(e.g. 'example.com/MyName')",
         )
     if slash:

@@ -12,7 +12,6 @@ from apimachinery.schema.table import Type
 
 # A struct without fields. The schema table has no definition for it.
 EMPTY = "empty"
-_EMPTY = {("io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.CustomResourceSubresources", "status")}
 # A named list of strings in Go (`Verbs`, `ExtraValue`). It is a message of its own, whose field 1 repeats.
 # Every list in a map is one, because protobuf has no maps of lists.
 STRINGS = "strings"
@@ -48,7 +47,7 @@ def of(definition: str) -> Layout:
 
 
 def _type(definition: str, field: table.Field) -> Type:
-    if (definition, field.name) in _EMPTY:
+    if (definition, field.name) in table.EMPTY_STRUCTS:
         return EMPTY
     if (definition, field.name) in _STRINGS:
         return STRINGS

@@ -18,6 +18,7 @@ from apimachinery import quantity
 from apimachinery.codec import in_order
 from apimachinery.errors import StatusError, bad_request
 from apimachinery.schema.table import (
+    EMPTY_STRUCTS,
     OR_ARRAY,
     OR_BOOLEAN,
     OR_STRINGS,
@@ -196,7 +197,7 @@ def _decoded_as(owner: str, field: Field) -> Type:
     """The type of a field, with what the published schema does not say about it."""
     if field.type == ["map", "quantity"] and owner.startswith("io.k8s.api.core."):
         return ["map", "resource-amount"]
-    if field.name == "status" and owner.endswith(".CustomResourceSubresources"):
+    if (owner, field.name) in EMPTY_STRUCTS:
         return "empty-struct"
     return UNIONS.get((owner, field.name), field.type)
 

@@ -26,6 +26,13 @@ UNIONS: Mapping[tuple[str, str], Type] = {
     (SCHEMA, "additionalItems"): OR_BOOLEAN,
     (SCHEMA, "dependencies"): ["map", OR_STRINGS],
 }
+EMPTY_STRUCTS = {
+    ("io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupDisruptionMode", "all"),
+    ("io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupDisruptionMode", "single"),
+    ("io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupSchedulingPolicy", "basic"),
+    ("io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.CustomResourceSubresources", "status"),
+}
+"""The fields that are a struct without fields. The published schema allows any value for them."""
 
 
 @dataclass(frozen=True, slots=True)

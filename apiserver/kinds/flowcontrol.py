@@ -173,7 +173,7 @@ def _default_level(level: Object) -> None:
 def _validate_level(level: Object) -> Iterator[Cause]:
     spec = spec_of(level)
     kind, limited, exempt = spec.get("type", ""), spec.get("limited"), spec.get("exempt")
-    yield from checks.supported("spec.type", kind, ("Exempt", "Limited"))
+    yield from common.one_of("spec.type", kind, ("Exempt", "Limited"))
     if kind == "Exempt":
         if level["metadata"].get("name") != "exempt":
             detail = "must be 'Limited': only the level named 'exempt' is exempt"
@@ -208,7 +208,7 @@ def _limited(limited: Mapping[str, Any], path: str) -> Iterator[Cause]:
     response = limited.get("limitResponse") or {}
     path = f"{path}.limitResponse"
     queuing = response.get("queuing")
-    yield from checks.supported(f"{path}.type", response.get("type") or "", ("Queue", "Reject"))
+    yield from common.one_of(f"{path}.type", response.get("type"), ("Queue", "Reject"))
     if response.get("type") == "Queue" and queuing is None:
         yield field.required(f"{path}.queuing", "must not be empty if limit response type is Queue")
     elif response.get("type") == "Reject" and queuing is not None:

@@ -97,7 +97,7 @@ def _validate_spec(job: Job) -> Iterator[Cause]:
 
 
 def _validate(job: Job) -> Iterator[Cause]:
-    """Upstream: `ValidateJob`."""
+    """Upstream: `ValidateJobCreate`."""
     if "selector" in spec_of(job) and not spec_of(job).get("manualSelector"):
         yield from _generated_selector(job)
     yield from _validate_spec(job)
@@ -254,7 +254,7 @@ JOB = Kind(
         default=_default,
         prepare_create=_prepare_create,
         validate=_validate,
-        revalidate=workloads.on_change(_validate),
+        revalidate=workloads.on_change(_validate_spec),
         validate_update=_validate_changes,
         status_validate_update=validate_status,
         warnings=_warnings,

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any, cast
 
-from apimachinery import api, errors, field, meta, objects, selectors
+from apimachinery import api, errors, field, objects, selectors
 from apimachinery.kinds import common
 from apimachinery.managedfields import fieldset, manager, owners
 from apimachinery.managedfields.owners import Manager, Owned, Owners
@@ -93,10 +93,9 @@ class ScaleView(View):
         """Raises 422 for an invalid Scale, and 409 for that of another object."""
         scale = cast("api.Scale", wanted)
         replicas = scale.get("spec", {}).get("replicas", 0)
-        if not kind.is_custom:  # the validation of a custom resource checks the number later
-            causes = [*meta.validate_object_meta(scale, SCALE), *field.at_least("spec.replicas", replicas)]
-            if causes:
-                raise errors.invalid(SCALE.group, SCALE.kind, objects.name(old), causes)
+        # The validation of a custom resource checks the number later.
+        if not kind.is_custom and (causes := list(field.at_least("spec.replicas", replicas))):
+            raise errors.invalid(SCALE.group, SCALE.kind, objects.name(old), causes)
         deletion.check_preconditions(kind, old, objects.uid(scale))
         new = clone(old)
         _put(new, (kind.scale or Scale()).spec_replicas, replicas)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import cast
 
 from apimachinery import errors, field, meta
 from apimachinery import objects as o
+from apimachinery.api import ObjectMeta
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.pod.annotations import validate_annotations, validate_changes
@@ -62,7 +64,7 @@ def _bound(unbound: Object, binding: Object, now: float) -> Object:
         if added := binding["metadata"].get(name):
             pod["metadata"][name] = pod["metadata"].get(name, {}) | added
     if binding["metadata"].get("annotations"):
-        drop_removed_annotations(pod["metadata"])
+        drop_removed_annotations(cast(ObjectMeta, pod["metadata"]))
     status = pod["status"]
     if features.enabled("ClearingNominatedNodeNameAfterBinding"):
         status.pop("nominatedNodeName", None)

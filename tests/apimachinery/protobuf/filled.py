@@ -55,7 +55,7 @@ def _message(name: str, variant: int, parents: tuple[str, ...]) -> Object:
 
 def _field(definition: str, field: table.Field, variant: int, parents: tuple[str, ...]) -> Any:
     """The JSON schema allows any value for unions and for a struct without fields, but Go does not."""
-    if definition.endswith(".CustomResourceSubresources") and field.name == "status":
+    if (definition, field.name) in table.EMPTY_STRUCTS:
         return {}
     if (definition, field.name) not in table.UNIONS:
         return _value(field.type, field.name, variant, parents)
