@@ -5,6 +5,7 @@ A test that uses this has the mark `needs("kube-apiserver")`.
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from pathlib import Path
@@ -12,10 +13,21 @@ from pathlib import Path
 import httpx
 import yaml
 
-from componentbase import tlsutil
+from componentbase import tlsutil, version
 from tests.apiserver import devserver
+from tests.support.needs import version_of
 
 _NO_ENDPOINTS = "--endpoint-reconciler-type=none"  # the real one refuses to publish a loopback address
+
+
+@functools.cache
+def minor() -> int:
+    """The minor version of the real kube-apiserver."""
+    return version_of("kube-apiserver")[1]
+
+
+def is_older() -> bool:
+    return minor() < version.MINORS[-1]
 
 
 def real(

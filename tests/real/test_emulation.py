@@ -1,4 +1,4 @@
-"""With 1.34 emulated, our API server has the resources and the gates of the real 1.34."""
+"""With the version of the real API server emulated, ours has the same resources and gates."""
 
 from __future__ import annotations
 
@@ -30,8 +30,14 @@ FLAG = "--feature-gates=" + ",".join(f"{name}=false" for name in ON_IN_1_34)
 # 1.34 has these, and 1.36 has removed them.
 GONE = {"InTreePluginPortworxUnregister", "UserNamespacesPodSecurityStandards"}
 # The real one stores these in a beta version, and ours in v1. So the hash of that version differs.
-STORED_AS_BETA = (
-    "/apis/apiextensions.k8s.io/v1/customresourcedefinitions",
+STORED_AS_BETA = ("/apis/apiextensions.k8s.io/v1/customresourcedefinitions",)
+STORED_AS_BETA_IF_NEW = (
+    "/apis/certificates.k8s.io/v1/clustertrustbundles",
+    "/apis/certificates.k8s.io/v1/podcertificaterequests",
+    "/apis/resource.k8s.io/v1/devicetaintrules",
+    "/apis/storagemigration.k8s.io/v1/storageversionmigrations",
+)
+STORED_AS_BETA_IF_OLDER = (
     "/apis/storage.k8s.io/v1/volumeattributesclasses",
     "/apis/resource.k8s.io/v1/deviceclasses",
     "/apis/resource.k8s.io/v1/resourceclaims",
@@ -66,9 +72,11 @@ async def describe(server: Running) -> dict[str, Any]:
 def test_discovery_and_gates_are_those_of_the_real_one(tmp_path: Path) -> None:
     with servers.real(tmp_path / "real", FLAG) as server:
         real = asyncio.run(describe(server))
-    with servers.ours(tmp_path / "ours", FLAG, "--emulated-version=1.34") as server:
+    with servers.ours(tmp_path / "ours", FLAG, f"--emulated-version=1.{servers.minor()}") as server:
         ours = asyncio.run(describe(server))
-    for path in STORED_AS_BETA:
+    if servers.is_older():
+        del ours["/apis/storage.k8s.io/v1/csinodes/status"]  # emulation keeps a subresource, as in Kubernetes
+    for path in STORED_AS_BETA + (STORED_AS_BETA_IF_OLDER if servers.is_older() else STORED_AS_BETA_IF_NEW):
         our_hash = storage_version_hash(path, real[path]["kind"])
         assert real[path]["storageVersionHash"] != our_hash, f"{path} no longer differs"
         real[path]["storageVersionHash"] = our_hash
@@ -81,20 +89,36 @@ def test_discovery_and_gates_are_those_of_the_real_one(tmp_path: Path) -> None:
 def test_gates_that_are_turned_on_work_as_in_the_real_one(tmp_path: Path) -> None:
     names = help_gates() & gates.OPTIONAL.keys()
     flag = "--feature-gates=" + ",".join(f"{name}=true" for name in names)
-    # Its Node authorizer watches PodCertificateRequests, so it is never ready without their API.
-    apis = "--runtime-config=certificates.k8s.io/v1alpha1=true"
-    with servers.real(tmp_path / "real", flag, apis) as server:
+    with servers.real(tmp_path / "real", flag) as server:
         real = asyncio.run(describe(server))
     probed = names & real.keys()
-    assert len(probed) >= 7 and [name for name in probed if not real[name]] == []
+    assert (
+        len(probed) >= (2 if servers.is_older() else 6) and [name for name in probed if not real[name]] == []
+    )
 
 
 def help_gates() -> set[str]:
+    return set(help_defaults())
+
+
+def help_defaults() -> dict[str, bool]:
     text = subprocess.run(["kube-apiserver", "-h"], capture_output=True, text=True, check=True).stdout
-    return set(re.findall(r"kube:(\w+)=true\|false", text))
+    found = re.findall(r"kube:(\w+)=true\|false \(.*default=(\w+)", text)
+    return {name: default == "true" for name, default in found}
 
 
 def test_its_gates_are_known() -> None:
     names = help_gates()
     assert len(names) > 100
-    assert {name for name in names if "unrecognized" in gates.refusal(name, True)} == GONE
+    unknown = {name for name in names if "unrecognized" in gates.refusal(name, True, minor=servers.minor())}
+    assert unknown == (GONE if servers.is_older() else set())
+
+
+def test_its_gates_have_the_defaults_of_our_table() -> None:
+    """The help leaves out the gates that are locked."""
+    wrong = set()
+    for name, default in help_defaults().items():
+        if (gate := gates.GATES.get(name)) and gate.state != "inner":
+            is_on = gate.state in ("switch", "on", "absent") and gate.since <= servers.minor()
+            wrong |= {name} if is_on != default else set()
+    assert wrong == {"PodLogsQuerySplitStreams"}  # we have it early

@@ -2,8 +2,15 @@
 
 from __future__ import annotations
 
-GROUPS = ("apiextensions.k8s.io/v1", "apiregistration.k8s.io/v1", "resource.k8s.io/v1")
+GROUPS = (
+    "apiextensions.k8s.io/v1",
+    "apiregistration.k8s.io/v1",
+    "resource.k8s.io/v1",
+    "storagemigration.k8s.io/v1",
+)
 KINDS = (
+    "ClusterTrustBundle",
+    "PodCertificateRequest",
     "IPAddress",
     "ServiceCIDR",
     "VolumeAttributesClass",
@@ -14,8 +21,3 @@ KINDS = (
 
 def is_in_client_go(version: str, kind: str) -> bool:
     return version not in GROUPS and kind.removesuffix("List") not in KINDS
-
-
-def is_in_kube_apiserver(kind: str) -> bool:
-    """False for the kinds that came after 1.34."""
-    return not kind.startswith("MutatingAdmissionPolicy")

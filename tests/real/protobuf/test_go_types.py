@@ -1,12 +1,11 @@
-"""Our schema table is that of Go's types at our API level. Helm 4.2 is built with them, so it has them all.
+"""Our schema table is that of Go's types, as a kube-apiserver of our API level has them.
 
-This checks the fields that are too new for client-go and kube-apiserver, and finds each type that has a
-protobuf or JSON form of its own.
+This checks the fields that are too new for client-go, and finds each type that has a protobuf or JSON form of
+its own. If the real server is older, Helm has the newest types. Then only what both know is compared.
 """
 
 from __future__ import annotations
 
-import re
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,11 +13,12 @@ from pathlib import Path
 import pytest
 
 from apimachinery.protobuf import layout as layouts
-from apimachinery.schema import generate, table
+from apimachinery.schema import table
 from apimachinery.schema.table import Type
+from tests.real import servers
 from tests.real.protobuf.gotypes import Field, GoType, Program
 
-pytestmark = pytest.mark.needs("helm>=4.2")
+pytestmark = pytest.mark.needs("helm>=4.2", "kube-apiserver")
 
 SCALARS = {"string": "string", "bool": "boolean", "int32": "int32", "int64": "int64", "float64": "number"}
 OWN_JSON = {
@@ -34,8 +34,6 @@ OWN_JSON = {
     "JSONSchemaPropsOrStringArray": table.OR_STRINGS,
 }
 """Our names for the structs with a method MarshalJSON. The other tests of this folder check their bytes."""
-# Helm has no APIService. `test_kube_apiserver.py` checks all its fields.
-DEFINITIONS = sorted(name for name in table.load() if not name.startswith("io.k8s.kube-aggregator."))
 
 
 def definition_of(go: GoType) -> str:
@@ -44,10 +42,12 @@ def definition_of(go: GoType) -> str:
 
 @pytest.fixture(scope="module")
 def structs() -> dict[str, GoType]:
-    helm = Path(shutil.which("helm") or "")
-    level = re.search(rb"dep\tk8s.io/api\tv0\.(\d+)", helm.read_bytes())
-    assert level and generate.LEVEL.startswith(f"v1.{level[1].decode()}."), "pin a Helm of our API level"
-    return {definition_of(each): each for each in Program(helm).structs().values()}
+    """The Go type of each definition in the table."""
+    program = Path(shutil.which("helm" if servers.is_older() else "kube-apiserver") or "")
+    found = {definition_of(each): each for each in Program(program).structs().values()}
+    known = {name: found[name] for name in table.load() if name in found or not servers.is_older()}
+    assert len(known) > 0.9 * len(table.load())
+    return known
 
 
 def type_of(go: GoType) -> Type:
@@ -82,9 +82,10 @@ def json_fields(go: GoType) -> Iterator[tuple[str, Field]]:
 
 def test_numbers_and_shapes(structs: dict[str, GoType]) -> None:
     wrong = []
-    for name in DEFINITIONS:
-        ours, theirs = layouts.of(name), layout_of(structs[name])
-        numbers = [each for each in {*ours, *theirs} if ours.get(each) != theirs.get(each)]
+    for name, go in structs.items():
+        ours, theirs = layouts.of(name), layout_of(go)
+        compared = ours.keys() & theirs if servers.is_older() else ours.keys() | theirs
+        numbers = [each for each in compared if ours.get(each) != theirs.get(each)]
         wrong += [f"{name} {each}: {ours.get(each)}, in Go {theirs.get(each)}" for each in numbers]
     assert not wrong, "\n".join(wrong)
 
@@ -92,9 +93,11 @@ def test_numbers_and_shapes(structs: dict[str, GoType]) -> None:
 def test_pointers_and_omitempty(structs: dict[str, GoType]) -> None:
     """Protobuf has a zero for each unset field that is no pointer. Only these facts tell it from a value."""
     wrong = []
-    for name in DEFINITIONS:
-        for key, field in json_fields(structs[name]):
-            ours, kind = table.load()[name].fields[key], type_of(field.type)
+    for name, go in structs.items():
+        for key, field in json_fields(go):
+            ours, kind = table.load()[name].fields.get(key), type_of(field.type)
+            if ours is None:  # removed since, or else a finding of the other test
+                continue
             if kind not in (*SCALARS.values(), "quantity", "int-or-string") and kind[0] != "ref":
                 continue
             pointer, options = field.type.kind == "pointer", field.tags["json"][1:]

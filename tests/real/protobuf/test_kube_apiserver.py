@@ -12,8 +12,9 @@ import orjson
 import pytest
 
 from apimachinery.objects import Object
-from apiserver.kinds import SCHEME
+from apiserver.kinds import GATES, SCHEME
 from apiserver.request import protobuf
+from componentbase import gates
 from etcdlite.client.endpoints import Endpoint, read_credentials
 from etcdlite.pb import rpc_pb2 as rpc
 from kubeclient.rest import RestClient
@@ -23,13 +24,13 @@ from tests.apiserver.devserver import Running
 from tests.apiserver.extensions.crds import new_crd
 from tests.real import servers
 from tests.real.protobuf.comparing import differences, misread
-from tests.real.protobuf.gap import is_in_client_go, is_in_kube_apiserver
+from tests.real.protobuf.gap import is_in_client_go
 
 pytestmark = pytest.mark.needs("kube-apiserver")
 KINDS = {
     each.kind: each
     for each in SCHEME
-    if not is_in_client_go(each.api_version, each.kind) and is_in_kube_apiserver(each.kind)
+    if not is_in_client_go(each.api_version, each.kind) and each.api_version == each.stored_version
 }
 GROUPS_IN_KEYS = ("apiextensions.k8s.io", "apiregistration.k8s.io")
 
@@ -73,6 +74,8 @@ def date_taints(obj: Object) -> None:
 
 @pytest.mark.parametrize("name", KINDS)
 def test_every_field_in_both_directions(server: Running, name: str) -> None:
+    if GATES.get(name) in gates.turned_on_after(servers.minor()):
+        pytest.skip("the real server is older than this kind")
     version = KINDS[name].api_version
     for variant in VARIANTS:
         sent = filled(version, name, protobuf.definition_of(version, name) or "", variant)

@@ -7,6 +7,6 @@ The writes have two sources. `tables.py` collects the rows of the validation tab
 `mutations.py` picks from the schema, to values from `values.py`.
 
 `server.py` sends a write, and `compare.py` says what counts as a difference. Each one must be listed in
-`accepted.yaml`. The real server is older than ours, which emulates its version. That covers only feature
-gates, so check a new difference against the source of our version before you fix it.
+`accepted.yaml`. If the real server is older than ours, ours emulates its version. That covers only feature
+gates, so check a new difference against the source of our version, and list it in `older.yaml`.
 """

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
@@ -9,10 +10,15 @@ from pathlib import Path
 import yaml
 
 from apimachinery.objects import Object
+from tests.real import servers
 from tests.real.writes import stories
 from tests.real.writes.pair import Finding, Pair
 
-ENTRIES: list[Object] = yaml.safe_load(Path(__file__).with_name("accepted.yaml").read_text())
+
+@functools.cache
+def entries() -> list[Object]:
+    names = ["accepted.yaml", *(["older.yaml"] if servers.is_older() else [])]
+    return [entry for name in names for entry in yaml.safe_load(Path(__file__).with_name(name).read_text())]
 
 
 def explains(entry: Object, finding: Finding) -> bool:
@@ -23,15 +29,15 @@ def explains(entry: Object, finding: Finding) -> bool:
 
 
 def unexplained(findings: Iterable[Finding]) -> list[Finding]:
-    return [finding for finding in findings if not any(explains(entry, finding) for entry in ENTRIES)]
+    return [finding for finding in findings if not any(explains(entry, finding) for entry in entries())]
 
 
 def needless(findings: Sequence[Finding]) -> list[Object]:
-    return [entry for entry in ENTRIES if not any(explains(entry, finding) for finding in findings)]
+    return [entry for entry in entries() if not any(explains(entry, finding) for finding in findings)]
 
 
 def play_examples(pair: Pair) -> None:
-    for example in (entry["example"] for entry in ENTRIES if "example" in entry):
+    for example in (entry["example"] for entry in entries() if "example" in entry):
         pair.create(stories.whole_object(example))
         for step in example.get("transitions", ()):
             pair.change(stories.transition(step, example.get("verb", "update")))

@@ -236,3 +236,13 @@ objects:
   - kind: resource.k8s.io/v1/ResourceSlice
     weight: 2
     object: {spec: {driver: one, allNodes: true, pool: {name: one, resourceSliceCount: 1}, devices: [{name: one}]}}
+  - {kind: resource.k8s.io/v1/DeviceTaintRule, object: {spec: {deviceSelector: {driver: one}, taint: {key: one, effect: NoSchedule}}}}
+  - {kind: storagemigration.k8s.io/v1/StorageVersionMigration, object: {spec: {resource: {resource: secrets}}}}
+  - kind: v1/Pod
+    weight: 3
+    object: {spec: {resources: {requests: {cpu: "1"}}, containers: [*container]}}
+    transitions:
+      - {spec.resources: null}
+      - {via: resize, spec.resources: null}
+      - {via: resize, spec.resources.requests.cpu: "2"}
+      - {via: resize, spec.resources.limits: null}

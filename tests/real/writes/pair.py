@@ -21,8 +21,8 @@ _PLUGINS = (
     "--disable-admission-plugins="
     "LimitRanger,PersistentVolumeClaimResize,Priority,ResourceQuota,RuntimeClass,ServiceAccount"
 )
-_NEWER_PLUGINS = ",PodResizeValidator"  # the real server does not know it
-# We have these features in every emulated version.
+_NEWER_PLUGINS = ",PodResizeValidator"  # an older server does not know it
+# These are off in 1.34, and we have most of them in every emulated version.
 _GATES = (
     *("DRAConsumableCapacity", "DRADeviceBindingConditions", "DRADeviceTaints"),
     *("DRAPartitionableDevices", "MutableCSINodeAllocatableCount"),
@@ -84,18 +84,14 @@ class Pair:
 
 @contextlib.contextmanager
 def both_servers(folder: Path) -> Iterator[Pair]:
-    gates = ",".join(f"{gate}=true" for gate in _GATES)
+    gates = "--feature-gates=" + ",".join(f"{gate}=true" for gate in _GATES)
+    plugins = _PLUGINS + _NEWER_PLUGINS
+    emulated = f"--emulated-version=1.{servers.minor()}"
     with _without_network(), contextlib.ExitStack() as stack:
-        real = Server(
-            stack.enter_context(servers.real(folder / "real", _PLUGINS, f"--feature-gates={gates}"))
-        )
+        real_plugins = _PLUGINS if servers.is_older() else plugins
+        real = Server(stack.enter_context(servers.real(folder / "real", real_plugins, gates)))
         stack.callback(real.close)
-        minor = real.request("GET", "/version").body["minor"].rstrip("+")
-        ours = Server(
-            stack.enter_context(
-                servers.ours(folder / "ours", _PLUGINS + _NEWER_PLUGINS, f"--emulated-version=1.{minor}")
-            )
-        )
+        ours = Server(stack.enter_context(servers.ours(folder / "ours", plugins, gates, emulated)))
         stack.callback(ours.close)
         for server in (real, ours):
             server.request("POST", "/api/v1/namespaces", {"metadata": {"name": "default"}})

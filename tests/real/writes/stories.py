@@ -48,7 +48,8 @@ def play(pair: Pair, seed: int, rounds: int, only: str = ".*") -> None:
     """Play stories about each object whose kind matches `only`."""
     for index, entry in enumerate(load_objects()):
         kind = kind_of(entry["object"])
-        if not re.fullmatch(only, kind.kind):
+        is_served = pair.real.request("GET", f"{group_path(kind)}/{kind.resource}?limit=1").ok
+        if not (is_served and re.fullmatch(only, kind.kind)):
             continue
         definitions = pair.real.request("GET", f"/openapi/v3{group_path(kind)}").body["components"]["schemas"]
         for number in range(rounds * entry.get("weight", 1)):
