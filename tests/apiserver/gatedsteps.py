@@ -42,14 +42,14 @@ _LABELS = {"app": "a"}
 _TEMPLATE = {"metadata": {"labels": _LABELS}, "spec": {"containers": [_CONTAINER]}}
 
 SET_UP = [
-    ("POST", "/api/v1/nodes", {"metadata": {"name": "n", "labels": {"topology.kubernetes.io/zone": "z"}}}),
     ("POST", REPLICA_SETS, _named("r", spec={"selector": {"matchLabels": _LABELS}, "template": _TEMPLATE})),
     ("POST", f"{CORE}/serviceaccounts", _named("default")),
     ("POST", f"{CORE}/configmaps", _named("big", data={"a": "a" * 200_000})),
+    ("POST", "/api/v1/nodes", {"metadata": {"name": "n", "labels": {"topology.kubernetes.io/zone": "z"}}}),
     ("GET", "/api/v1/nodes/n", None),  # waits for the cache
     ("POST", f"{CORE}/pods", _named("p", spec={"containers": [_CONTAINER]})),
     ("PATCH", f"{CORE}/pods/p/status", {"status": {"nominatedNodeName": "n"}}),
-    ("POST", f"{CORE}/pods/p/binding", _named("p", target={"name": "n"})),
+    ("POST", f"{CORE}/pods/p/binding", _named("p", target={"kind": "Node", "name": "n"})),
     ("POST", JOBS, _named("new", spec=_JOB)),
     ("PATCH", f"{JOBS}/new", {"spec": {"template": {"metadata": {"annotations": {"a": "b"}}}}}),
     ("POST", JOBS, _named("started", spec=_JOB)),
