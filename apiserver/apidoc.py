@@ -123,6 +123,7 @@ def _gates() -> Iterator[str]:
     yield "`hardway version` still prints the version"
     yield "of the source code."
     yield f"Schemas, storage versions, built-in roles, flags, messages and static pods stay as in {newest}."
+    yield "So do bug fixes that have no feature gate."
     yield "Only a CRD's failed CEL rule has the message of the emulated version."
     yield "`MutatingAdmissionPolicy=true` then serves `v1` too."
     yield from (f"These gates stay on, although 1.34 has them off: {listed(fixed)}", "")
