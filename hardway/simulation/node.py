@@ -92,10 +92,10 @@ class _Volumes(VolumeManager):
         return self._path(pod, volume), "simulated"
 
     async def _persistent(
-        self, pod: Any, volume: Mapping[str, Any], backing: claims.Backing, in_use: bool
+        self, pod: Any, volume: Mapping[str, Any], backing: claims.Backing, held: Any, in_use: bool
     ) -> tuple[Path, str]:
         if backing.kind == "csi" and backing.source["driver"] == DRIVER:
-            return await super()._persistent(pod, volume, backing, in_use)
+            return await super()._persistent(pod, volume, backing, held, in_use)
         return self._path(pod, volume), "simulated"
 
     async def _write(self, pod: Any, volume: Mapping[str, Any], held: Any) -> None:

@@ -36,7 +36,12 @@ NOT_PLAYED = {
         PodSpec.topologySpreadConstraints SecurityContext.windowsOptions VolumeResourceRequirements.limits
     """,
     "admission sets them, from the class that a scenario names": "PodSpec.overhead PodSpec.priority",
-    "its gate is off": "Lifecycle.stopSignal",
+    "their gates are off": """
+        ConfigMapVolumeSource.defaultUser DownwardAPIVolumeFile.user DownwardAPIVolumeSource.defaultUser
+        EmptyDirVolumeSource.mode GRPCAction.mode HTTPGetAction.protocol KeyToPath.user Lifecycle.stopSignal
+        PodSpec.evictionResponders ProjectedVolumeSource.defaultUser SecretVolumeSource.defaultUser
+        ServiceAccountTokenProjection.user VolumeMount.bindMountOptions
+    """,
     "they need a signer, and conformance specs cover them": """
         VolumeProjection.clusterTrustBundle VolumeProjection.podCertificate
     """,
