@@ -52,4 +52,8 @@ def test_both_servers_respond_the_same(tmp_path: Path) -> None:
             for client in clients:
                 with contextlib.closing(client):
                     _play(client, script(material), script.__name__)
-    assert clients[1].results == clients[0].results
+    expected, found = (client.results for client in clients)
+    differing = [
+        f"real: {expected[case]}\nours: {found[case]}" for case in found if found[case] != expected[case]
+    ]
+    assert not differing, "\n".join(differing)

@@ -203,6 +203,14 @@ objects:
       - {via: approval, status.conditions.0: {type: Approved, status: "True"}}
       - {via: approval, status.conditions.1: {type: Denied, status: "True"}}
       - {via: status, status.conditions.1: {type: Failed, status: "True"}}
+  - {kind: certificates.k8s.io/v1/ClusterTrustBundle, object: {spec: {trustBundle: TRUST_BUNDLE}}}
+  - kind: certificates.k8s.io/v1/PodCertificateRequest
+    object:
+      spec:
+        {signerName: example.com/one, stubPKCS10Request: STUB_REQUEST, podName: one, podUID: one, nodeName: one, nodeUID: one,
+         serviceAccountName: one, serviceAccountUID: one}
+    transitions:
+      - {via: status, status.conditions: [{type: Denied, status: "True", reason: One, lastTransitionTime: "2026-01-01T00:00:00Z"}]}
   - {kind: admissionregistration.k8s.io/v1/MutatingWebhookConfiguration, object: {webhooks: [*webhook]}}
   - {kind: admissionregistration.k8s.io/v1/ValidatingWebhookConfiguration, object: {webhooks: [*webhook]}}
   - kind: admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy

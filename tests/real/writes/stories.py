@@ -14,6 +14,7 @@ real server's responses.
 from __future__ import annotations
 
 import base64
+import json
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -31,6 +32,7 @@ from tests.real.writes.compare import STATUS_OF_THE_SERVER
 from tests.real.writes.mutations import Mutator
 from tests.real.writes.pair import Pair
 from tests.real.writes.server import PATCH_TYPES, Write, group_path, kind_of
+from tests.support import podpki
 
 CREATIONS, CHANGES, CHANGES_AFTER_DELETION = 12, 20, 3
 _METADATA = [("metadata", name) for name in ("labels", "annotations", "finalizers", "ownerReferences")]
@@ -61,6 +63,8 @@ def load_objects() -> Iterator[Object]:
     request = x509.CertificateSigningRequestBuilder(subject).sign(Ed25519PrivateKey.generate(), None)
     encoded = base64.b64encode(request.public_bytes(Encoding.PEM)).decode()
     text = Path(__file__).with_name("objects.yaml").read_text().replace("CERTIFICATE_REQUEST", encoded)
+    text = text.replace("STUB_REQUEST", podpki.stub())
+    text = text.replace("TRUST_BUNDLE", json.dumps(podpki.pem_of(podpki.new_authority())))
     for entry in yaml.safe_load(text)["objects"]:
         yield entry | {"object": whole_object(entry)}
 
