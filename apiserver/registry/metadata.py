@@ -182,8 +182,13 @@ def bump_generation(kind: Kind, new: Object, old: Object, subresource: str = "")
     if not kind.strategy.has_generation:
         return
     counts = kind.strategy.generation_counts
-    definition = definition_of(kind.group, kind.version, kind.kind)
-    changed = counts != "nothing" and not semantically_equal(_desired(new), _desired(old), definition)
+    version, states = kind.version, (new, old)
+    if kind.conversion_changes_spec and kind.to_storage:  # this version has parts of the spec in annotations
+        version, states = kind.stored_version.rpartition("/")[2], (kind.to_storage(new), kind.to_storage(old))
+    definition = definition_of(kind.group, version, kind.kind)
+    changed = counts != "nothing" and not semantically_equal(
+        _desired(states[0]), _desired(states[1]), definition
+    )
     if counts == "annotations" and not subresource:
         changed |= o.annotations_of(new) != o.annotations_of(old)
     if changed:

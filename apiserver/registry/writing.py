@@ -159,11 +159,14 @@ class Storage:
         return await self._write(call, new, old)
 
     async def _is_stored_in_current_form(self, call: Call, old: Object) -> bool:
-        """Users migrate custom resources to a new storage version by writing them back unchanged."""
+        """A migration writes objects back unchanged, for a new key, storage version or schema."""
         value = await until_deadline(self._store.value_if_current, _key_of(call), _revision_of(old))
         if value is None:
             return False
-        return not call.kind.is_custom or codec.decode(value).get("apiVersion") == call.kind.stored_version
+        kind = call.kind
+        if kind.is_custom:
+            return codec.decode(value) == codec.decode(await encode_converted(kind, old))
+        return not kind.unstored_versions or codec.decode(value).get("apiVersion") == kind.stored_version
 
     async def delete(self, call: Call, last_state: Object, old: Object) -> None:
         """Delete the key if etcd still has `old`. Raises RevisionMismatch."""

@@ -74,6 +74,21 @@ def test_an_unchanged_update_moves_an_object_to_the_storage_version() -> None:
     run(test)
 
 
+def test_an_unchanged_update_stores_a_new_default() -> None:
+    async def test(api: Harness) -> None:
+        crd = await define(api)
+        await api.ok("POST", WIDGETS, widget())
+        fields = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]
+        fields["shape"] = {"type": "string", "default": "round"}
+        await api.ok("PUT", f"{CRDS}/{crd['metadata']['name']}", crd)
+        migrated = await api.ok("PUT", f"{WIDGETS}/w", await api.ok("GET", f"{WIDGETS}/w"))
+        stored, _ = await api.store.get("/registry/stable.example.com/widgets/default/w")
+        assert stored is not None and b"round" in stored.value
+        assert await api.ok("PUT", f"{WIDGETS}/w", migrated) == migrated
+
+    run(test)
+
+
 def test_a_status_update_takes_no_field_of_the_spec_from_another_version() -> None:
     async def body(api: Harness) -> None:
         crd = new_crd()

@@ -92,3 +92,37 @@ def test_a_status_write_or_a_deletion_in_v1_keeps_the_metrics_and_their_order() 
         assert (await api.ok("GET", f"{url_v2}/x"))["spec"] == before["spec"]
 
     run(test)
+
+
+@pytest.mark.parametrize(("version", "generations"), [("1.36", [None] * 3), ("1.37", [1, 1, 2])])
+def test_the_generation_counts_changes_of_the_spec(version: str, generations: list[int | None]) -> None:
+    async def test(api: Harness) -> None:
+        url = f"/apis/{V1.api_version}/namespaces/default/{V1.resource}"
+        seen = [await api.ok("POST", url, made(V1, spec=SPEC))]
+        seen.append(await api.ok("PUT", f"{url}/x", with_metadata(seen[-1], labels={"a": "b"})))
+        metrics = with_metadata(seen[-1], annotations={PREFIX + "metrics": EXTERNAL})
+        seen.append(await api.ok("PUT", f"{url}/x", metrics))
+        assert [each["metadata"].get("generation") for each in seen] == generations
+
+    run(test, f"--emulated-version={version}")
+
+
+def test_a_condition_has_no_negative_generation() -> None:
+    status = {"conditions": [{"type": "AbleToScale", "status": "True", "observedGeneration": -1}]}
+    causes = refused(made(V2, spec=SPEC, status=status), made(V2, spec=SPEC), below="status", status=True)
+    assert causes == "conditions[0].observedGeneration Invalid"
+
+
+def test_an_unchanged_update_moves_an_autoscaler_to_the_storage_version() -> None:
+    async def test(api: Harness) -> None:
+        url = f"/apis/{V2.api_version}/namespaces/default/{V2.resource}"
+        key = f"{interface.PREFIX}{V2.resource}/default/x"
+        created = await api.ok("POST", url, made(V2, spec=SPEC))
+        older = from_v2(with_metadata(created, managedFields=None))
+        await api.store.update(key, codec.to_storage(older), int(created["metadata"]["resourceVersion"]))
+        migrated = await api.ok("PUT", f"{url}/x", await api.ok("GET", f"{url}/x"))
+        stored, _ = await api.store.get(key)
+        assert stored is not None and codec.decode(stored.value)["apiVersion"] == V2.api_version
+        assert await api.ok("PUT", f"{url}/x", migrated) == migrated
+
+    run(test)

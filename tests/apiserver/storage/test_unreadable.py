@@ -238,3 +238,22 @@ def test_a_key_is_put_back_and_removed_without_a_restart(tmp_path: Path) -> None
 
     with members.serving("etcdlite", tmp_path) as url:
         asyncio.run(main(url))
+
+
+def test_the_patch_of_a_migration_writes_only_what_has_an_old_key(tmp_path: Path) -> None:
+    file, merge = tmp_path / "encryption.yaml", {"content-type": "application/merge-patch+json"}
+
+    async def main(url: str) -> None:
+        async with EtcdClient([url], timeout=60) as client:
+            async with harness(store=store_with(client, file, "old")) as api:
+                seen = [await api.ok("POST", SECRETS, {"metadata": {"name": "old"}, "immutable": True})]
+            async with harness(store=store_with(client, file, "new", "old")) as api:
+                for _ in range(2):
+                    patch = {"metadata": {"resourceVersion": seen[-1]["metadata"]["resourceVersion"]}}
+                    seen.append(await api.ok("PATCH", OLD, patch, headers=merge))
+            assert seen[0] != seen[1] == seen[2]
+            (stored,) = (await client.range(f"{PREFIX}secrets/default/old".encode())).kvs
+            assert stored.value.startswith(b"k8s:enc:aescbc:v1:new:")
+
+    with members.serving("etcdlite", tmp_path) as url:
+        asyncio.run(main(url))
