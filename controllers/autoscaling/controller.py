@@ -1,4 +1,9 @@
-"""The HorizontalPodAutoscaler loop."""
+"""The HorizontalPodAutoscaler loop.
+
+A target without replicas is either paused by its user, or idle. The condition ScaledToZero tells them apart:
+only an idle target is scaled up again (KEP-2021). So the condition is stored before the last replica is
+removed. Upstream stores it afterwards, and a failure in between leaves the target paused.
+"""
 
 from __future__ import annotations
 
@@ -10,17 +15,26 @@ from apimachinery import errors, selectors
 from apimachinery import objects as o
 from apimachinery.api import HorizontalPodAutoscaler, HorizontalPodAutoscalerSpec, MetricSpec, Pod
 from apimachinery.objects import Object
+from componentbase import features
 from componentbase.log import kobj
 from controllers.autoscaling import behavior as hb
 from controllers.autoscaling.calculator import NoMetric, Proposal, Tuning
 from controllers.autoscaling.metrics import MetricsClient
 from controllers.autoscaling.proposals import Target, propose, title
-from controllers.runtime import Context, Controller, ignore_not_found, in_namespace
+from controllers.runtime import SETTLE_RETRY, Context, Controller, ignore_not_found, in_namespace
 from controllers.scaletargets import NoScale, ScaleTargets
 from kubeclient.resources import GVR, HORIZONTALPODAUTOSCALERS, PODS
 from kubeclient.rest import ConnectionFailed
 
 ZERO = "scaling is disabled since the replica count of the target is zero"
+SCALED_TO_ZERO = "ScaledToZero"
+IDLE = (SCALED_TO_ZERO, "True", "ScaledToZero", "the HPA controller scaled the workload to zero")
+NOT_IDLE = (
+    SCALED_TO_ZERO,
+    "False",
+    "NotScaledToZero",
+    "the HPA controller did not scale the workload to zero",
+)
 
 
 class Inactive(Exception):
@@ -51,6 +65,7 @@ class HorizontalPodAutoscalerController(Controller):
         workers = ctx.options.concurrent_horizontal_pod_autoscaler_syncs
         super().__init__(ctx, workers=workers, component="horizontal-pod-autoscaler")
         self.scalers = self.watch(HORIZONTALPODAUTOSCALERS, self.enqueue)
+        self.wrote = self.written_to(HORIZONTALPODAUTOSCALERS)
         self.pods = ctx.informers.informer(PODS)
         self.targets = ScaleTargets(self.client)
         self.metrics = MetricsClient(self.client, self.targets)
@@ -71,7 +86,10 @@ class HorizontalPodAutoscalerController(Controller):
         hpa = self.scalers.store.get(key)
         if hpa is None:
             self._memory.pop(key, None)
+            self.wrote.forget(key)
             return None
+        if not self.wrote.settled(key):
+            return SETTLE_RETRY
         memory, now = self._memory.get(key), self.clock.monotonic()
         if memory is None or memory.uid != o.uid(hpa):
             memory = self._memory[key] = Memory(o.uid(hpa))
@@ -81,7 +99,9 @@ class HorizontalPodAutoscalerController(Controller):
         memory.spec, memory.due = o.spec(hpa), now + period
         status = await self._reconcile(hpa, memory)
         if _stated(status) != _stated(o.status(hpa)):
-            await ignore_not_found(self.client.update_status(HORIZONTALPODAUTOSCALERS, hpa, status))
+            update = self.client.update_status(HORIZONTALPODAUTOSCALERS, hpa, status)
+            if stored := await ignore_not_found(update):
+                self.wrote.wrote(key, stored)
         return period
 
     async def _reconcile(self, hpa: HorizontalPodAutoscaler, memory: Memory) -> Object:
@@ -103,10 +123,14 @@ class HorizontalPodAutoscalerController(Controller):
         memory.history = replace(
             memory.history, recommended=memory.history.recommended or [hb.Mark(self.clock.now(), current)]
         )
-        if current == 0 and int(o.spec(hpa).get("minReplicas", 1)) != 0:
+        if current == 0 and _is_paused_at_zero(hpa):
             status["desiredReplicas"] = 0
             return self._with(status, "ScalingActive", "False", "ScalingDisabled", ZERO)
-        return await self._decide(hpa, memory, gvr, scale, status)
+        status = await self._decide(hpa, memory, gvr, scale, status)
+        if current and status["desiredReplicas"] and _is_marked_idle(hpa):
+            # A user has scaled the target up, or the load returned before it was scaled down.
+            return self._with(status, *NOT_IDLE)
+        return status
 
     async def _decide(
         self, hpa: HorizontalPodAutoscaler, memory: Memory, gvr: GVR, scale: Object, status: Object
@@ -161,7 +185,8 @@ class HorizontalPodAutoscalerController(Controller):
             if other and other.selector and any(other.selector.matches(o.labels(pod)) for pod in mine)
         )
         if len(rivals) > 1:
-            message = f"pods by selector {text} are controlled by multiple HPAs: [{' '.join(rivals)}]"
+            examples = " ".join(rivals[:2])
+            message = f"pods by selector {text} are controlled by more than one HPA (e.g. [{examples}])"
             self.warn(hpa, HORIZONTALPODAUTOSCALERS, "AmbiguousSelector", message)
             raise Inactive(message, "AmbiguousSelector")
         return mine
@@ -220,6 +245,9 @@ class HorizontalPodAutoscalerController(Controller):
         current = int(o.spec(scale).get("replicas") or 0)
         if wanted == current:
             return {**status, "desiredReplicas": wanted}
+        if wanted == 0 and features.enabled("HPAScaleToZero") and not _is_marked_idle(hpa):
+            self._memory[o.key(hpa)].due = 0.0  # so the event of this status causes the sync that scales
+            return self._with({**status, "desiredReplicas": 0}, *IDLE)
         try:
             await self.targets.set(gvr, scale, wanted)
         except errors.StatusError as error:
@@ -233,6 +261,10 @@ class HorizontalPodAutoscalerController(Controller):
         fields = {"HPA": kobj(hpa), "currentReplicas": current, "desiredReplicas": wanted, "reason": reason}
         self.log.info("Successfully rescaled", extra=fields)
         status = {**status, "desiredReplicas": wanted, "lastScaleTime": o.format_time(self.clock.now())}
+        if not features.enabled("HPAScaleToZero"):
+            status["conditions"] = o.drop_condition(status["conditions"], SCALED_TO_ZERO)
+        elif wanted:
+            status = self._with(status, *NOT_IDLE)
         text = f"the HPA controller was able to update the target scale to {wanted}"
         return self._with(status, "AbleToScale", "True", "SucceededRescale", text)
 
@@ -241,6 +273,17 @@ class HorizontalPodAutoscalerController(Controller):
         old: Sequence[Object] = status.get("conditions") or []  # type: ignore[assignment]
         new = {"type": kind, "status": value, "reason": reason, "message": message}
         return {**status, "conditions": o.set_condition_at(old, new, self.clock.now())}
+
+
+def _is_marked_idle(hpa: HorizontalPodAutoscaler) -> bool:
+    return o.condition_status(hpa, SCALED_TO_ZERO) == "True"
+
+
+def _is_paused_at_zero(hpa: HorizontalPodAutoscaler) -> bool:
+    """True if the autoscaler must leave a target without replicas alone."""
+    if features.enabled("HPAScaleToZero"):
+        return not _is_marked_idle(hpa)
+    return o.spec(hpa).get("minReplicas", 1) != 0
 
 
 def _stated(status: Object) -> Object:

@@ -69,7 +69,7 @@ class MetricsClient:
 
     async def object(self, namespace: str, described: Object, metric: Object) -> int:
         kind, name = described["kind"], described["name"]
-        context = f"unable to get metric {metric['name']}: {kind} on {namespace} {name}"
+        context = f"unable to get metric {metric['name']} on {kind} {namespace}/{name}"
         try:
             gvr = await self._kinds.resource(described.get("apiVersion", ""), kind)
         except (NoScale, errors.StatusError) as error:

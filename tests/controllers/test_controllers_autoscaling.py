@@ -9,6 +9,7 @@ import pytest
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase import features
 from controllers.autoscaling import HorizontalPodAutoscalerController, calculator
 from controllers.autoscaling import behavior as hb
 from controllers.autoscaling.calculator import Groups, NoMetric, Samples, Tuning
@@ -421,3 +422,56 @@ def test_only_a_change_cuts_the_period_short(seconds: int, patch: Object, reads:
     bench.size_after(seconds)
     assert (bench.targets.get.call_count, bench.verbs()) == (reads, "update")
     assert bench.sync("default/gone") is None
+
+
+# -- scaling to zero -----------------------------------------------------------------------------------------
+
+QUEUE = {"metric": {"name": "queue"}, "target": {"type": "AverageValue", "averageValue": "1"}}
+
+
+class Consumer(Autoscaler):
+    """A target that needs one replica for each item of a queue. The cache shows each status at once."""
+
+    def __init__(self, replicas: int, marked: str = "", least: int = 0) -> None:
+        hpa = scaler(least, metrics=[{"type": "External", "external": QUEUE}], behavior=AT_ONCE)
+        hpa["status"] = {"conditions": [{"type": "ScaledToZero", "status": marked}] if marked else []}
+        super().__init__(hpa, replicas)
+        self.client.update.side_effect = lambda _, new, **__: self.cache("horizontalpodautoscalers", new)
+
+    def with_items(self, items: int, after: float = 15) -> tuple[int, str]:
+        self.controller.metrics.external.return_value = items * 1000
+        return self.size_after(after), o.condition_status(self.updated(), "ScaledToZero")
+
+
+def test_the_condition_is_stored_before_the_last_replica_goes() -> None:
+    bench = Consumer(2)
+    assert [bench.with_items(0, after=0) for _ in range(2)] == [(2, "True"), (0, "True")]
+    assert [bench.with_items(items) for items in (0, 3)] == [(0, "True"), (3, "False")]
+
+
+@pytest.mark.parametrize(
+    ("replicas", "marked", "least", "items", "result"),
+    [
+        pytest.param(0, "", 0, 3, (0, ""), id="created at zero"),
+        pytest.param(0, "False", 0, 3, (0, "False"), id="paused by its user"),
+        pytest.param(0, "True", 2, 0, (2, "False"), id="a raised minimum"),
+        pytest.param(3, "True", 0, 3, (3, "False"), id="woken by its user"),
+        pytest.param(3, "", 0, 3, (3, ""), id="never scaled"),
+    ],
+)
+def test_only_an_idle_target_wakes_up(
+    replicas: int, marked: str, least: int, items: int, result: tuple[int, str]
+) -> None:
+    assert Consumer(replicas, marked, least).with_items(items) == result
+
+
+def test_without_the_gate_the_minimum_alone_decides() -> None:
+    with features.configured(["HPAScaleToZero=false"]):
+        bench = Consumer(2, "False")
+        assert [bench.with_items(items) for items in (0, 3)] == [(0, ""), (3, "")]
+
+
+def test_it_waits_for_its_own_status() -> None:
+    bench = Consumer(0, "True")
+    bench.written.settled.return_value = False
+    assert bench.sync("default/hpa") and not bench.targets.get.called

@@ -155,10 +155,15 @@ async def outcome(on: Stage, before: set[str]) -> list[str]:
     return sorted(out)
 
 
+def _is_left_out(item: Any) -> bool:
+    """Like `lastScaleTime`, this condition is lost when the one who scaled dies. That is harmless."""
+    return isinstance(item, dict) and item.get("reason") == "NotScaledToZero"
+
+
 def _plain(value: Any) -> Any:
     if isinstance(value, dict):
         return {name: _plain(part) for name, part in value.items() if name not in _LEFT_OUT}
     if isinstance(value, list):
-        parts = [_plain(part) for part in value]
+        parts = [_plain(part) for part in value if not _is_left_out(part)]
         return sorted(parts, key=lambda part: _ADDRESS.sub("*", _SUFFIX.sub("*", repr(part))))
     return value

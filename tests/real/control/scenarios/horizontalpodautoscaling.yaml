@@ -7,6 +7,16 @@
 .by-cpu: &by-cpu
 - create HorizontalPodAutoscaler/web: {spec.metrics: [*cpu]}
 .at-once: &at-once {scaleDown: {stabilizationWindowSeconds: 0}}
+.idle: &idle
+- *two
+- metrics external/queue: {one: 0}
+- create HorizontalPodAutoscaler/web: {spec: {minReplicas: 0, metrics: [*queue], behavior: *at-once}}
+- expect HorizontalPodAutoscaler:
+    status: {currentReplicas: 0, desiredReplicas: 0, lastScaleTime: "20*"}
+    conditions.ScaledToZero: {status: "True", reason: ScaledToZero, message: the HPA controller scaled the workload to zero}
+    conditions.ScalingActive.status: "True"
+- expect StatefulSet/web: {status.replicas: 0}
+.awake: &awake {status: "False", reason: NotScaledToZero, message: the HPA controller did not scale the workload to zero}
 
 cpu-utilization:
 - *two
@@ -137,8 +147,9 @@ metrics-that-the-adapter-does-not-have:
 - events HorizontalPodAutoscaler:
   - "Warning FailedGetExternalMetric: unable to get external metric $ns/queue/nil: unable to fetch metrics from external metrics API: no such metric"
   - "Warning FailedGetPodsMetric: unable to get metric requests: unable to fetch metrics from custom metrics API: no such metric"
-  - "Warning FailedGetObjectMetric: unable to get metric hits: Service on $ns web*unable to fetch metrics from custom metrics API: no such metric"
+  - "Warning FailedGetObjectMetric: unable to get metric hits*unable to fetch metrics from custom metrics API: no such metric"
   - "Warning FailedComputeMetricsReplicas: invalid metrics (3 invalid out of 3), first error is: failed to get queue external metric value: *"
+- {events HorizontalPodAutoscaler: ["Warning FailedGetObjectMetric: unable to get metric hits on Service $ns/web: unable to fetch *", ...], since: 37}
 
 a-failing-metric-allows-scaling-up-but-not-down:
 - *two
@@ -195,7 +206,8 @@ two-autoscalers-for-the-same-pods:
 - *two
 - *by-cpu
 - create HorizontalPodAutoscaler/other: {spec.scaleTargetRef.name: web}
-- expect HorizontalPodAutoscaler: {count: 2, conditions.ScalingActive: {reason: AmbiguousSelector, message: "pods by selector app=web are controlled by multiple HPAs: [*$ns/other*]"}}
+- expect HorizontalPodAutoscaler: {count: 2, conditions.ScalingActive: {reason: AmbiguousSelector, message: "pods by selector app=web are controlled by *[*$ns/other*]*"}}
+- {expect HorizontalPodAutoscaler: {conditions.ScalingActive.message: "* by more than one HPA (e.g. [$ns/* $ns/*])"}, since: 37}
 - delete HorizontalPodAutoscaler/other
 - expect HorizontalPodAutoscaler: {conditions.ScalingActive.reason: FailedGetResourceMetric}
 
@@ -205,3 +217,40 @@ admission-refuses-the-new-size:
 - create HorizontalPodAutoscaler/web: {spec.minReplicas: 3}
 - expect HorizontalPodAutoscaler: {conditions.AbleToScale: {status: "False", reason: FailedUpdateScale}, status.desiredReplicas: 0}
 - events HorizontalPodAutoscaler: ["Warning FailedRescale: New size: 3; reason: Current number of replicas below Spec.MinReplicas; error: *closed for today"]
+
+to-zero-and-back:
+  since: 37
+  steps:
+  - *idle
+  - metrics external/queue: {one: 30}
+  - expect HorizontalPodAutoscaler: {status.currentReplicas: 3, conditions.ScaledToZero: *awake}
+  - events HorizontalPodAutoscaler:
+    - "Normal SuccessfulRescale: New size: 0; reason: All metrics below target"
+    - "Normal SuccessfulRescale: New size: 3; reason: external metric queue(nil) above target"
+
+a-raised-minimum-wakes-the-target:
+  since: 37
+  steps:
+  - *idle
+  - patch HorizontalPodAutoscaler/web: {spec.minReplicas: 2}
+  - expect HorizontalPodAutoscaler: {status.currentReplicas: 2, conditions.ScaledToZero: *awake}
+
+a-user-pauses-a-target-that-could-be-idle:
+  since: 37
+  steps:
+  - *two
+  - metrics external/queue: {one: 30}
+  - create HorizontalPodAutoscaler/web: {spec: {minReplicas: 0, metrics: [*queue]}}
+  - expect HorizontalPodAutoscaler: {status.currentReplicas: 3, conditions.ScaledToZero: *awake}
+  - patch StatefulSet/web: {spec.replicas: 0}
+  - expect HorizontalPodAutoscaler: {conditions.ScalingActive.reason: ScalingDisabled}
+  - {keep StatefulSet/web: {spec.replicas: 0}, for: 5}
+
+the-status-names-its-generation:
+  since: 37
+  steps:
+  - *two
+  - *by-cpu
+  - expect HorizontalPodAutoscaler: {status.observedGeneration: 1}
+  - patch HorizontalPodAutoscaler/web: {spec.maxReplicas: 9}
+  - expect HorizontalPodAutoscaler: {status.observedGeneration: 2}
