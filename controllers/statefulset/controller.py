@@ -29,6 +29,7 @@ from apimachinery.api import (
     PodTemplateSpec,
     StatefulSet,
 )
+from componentbase import features
 from componentbase.log import V2, kobj
 from controllers import history
 from controllers.claims import Claimer, selector_of
@@ -46,7 +47,7 @@ from controllers.runtime import (
     ignore_not_found,
     in_namespace,
 )
-from controllers.statefulset import claims, identity
+from controllers.statefulset import claims, identity, metrics
 from controllers.statefulset.plan import Plan, View, compute_plan, compute_status, revision_for
 from kubeclient.resources import CONTROLLERREVISIONS, PERSISTENTVOLUMECLAIMS, PODS, STATEFULSETS
 from kubeclient.rest import ConnectionFailed
@@ -104,6 +105,7 @@ class StatefulSetController(Controller):
             # It was deleted. What it owned is left to the garbage collector.
             for written in all_written:
                 written.forget(key)
+            metrics.forget(key)
             return None
         if not all(written.settled(key) for written in all_written):
             return SETTLE_RETRY
@@ -114,9 +116,17 @@ class StatefulSetController(Controller):
         revisions = await self._sync_revisions(stateful_set, owned)
         cached_claims = in_namespace(self.claims, objects.namespace(stateful_set))
         claims_by_name = {objects.name(claim): claim for claim in cached_claims}
+        default = 1 if features.enabled("MaxUnavailableStatefulSet") else None
         view = View(
-            stateful_set, owned, revisions.current, revisions.update, claims_by_name, self.clock.now()
+            stateful_set,
+            owned,
+            revisions.current,
+            revisions.update,
+            claims_by_name,
+            self.clock.now(),
+            default,
         )
+        metrics.report(view)
         enqueue_when_available(self, stateful_set, owned)
 
         failure = await self._try_plan(view, compute_plan(view), revisions)

@@ -43,6 +43,16 @@ class View:
     update_revision: str  # the template in the spec
     claims: ClaimsByName
     now: float
+    default_max_unavailable: int | None = None  # 1 with the gate MaxUnavailableStatefulSet
+
+    @property
+    def max_unavailable(self) -> int | None:
+        """The number of pods that a rolling update may leave unavailable, if it counts them."""
+        given = _rolling_update_of(self.stateful_set).get("maxUnavailable")
+        if given is None:
+            return self.default_max_unavailable
+        allowed = objects.scaled_value(given, objects.replicas(self.stateful_set), round_up=False)
+        return max(allowed, 1)  # with 0, the update could not move
 
     @property
     def min_ready_seconds(self) -> int:
@@ -153,24 +163,26 @@ def _choose_outdated(view: View, replicas: Replicas) -> list[Pod]:
 
     Example: with maxUnavailable 2 and one unavailable pod, one more may go.
     """
-    rolling_update = _rolling_update_of(view.stateful_set)
-    partition = rolling_update.get("partition") or 0
+    partition = _rolling_update_of(view.stateful_set).get("partition") or 0
     lowest = identity.start_ordinal(view.stateful_set) + partition
     candidates = [pod for ordinal, pod in replicas.items() if ordinal >= lowest]
     candidates.reverse()
 
-    max_unavailable = rolling_update.get("maxUnavailable")
-    if max_unavailable is None:
+    if view.max_unavailable is None:
         return _choose_one_outdated(view, candidates)
-    allowed = objects.scaled_value(max_unavailable, objects.replicas(view.stateful_set), round_up=False)
-    allowed = max(allowed, 1)  # with 0, the update could not move
-    unavailable = sum(not view.is_available(pod) for pod in replicas.values())
-    budget = max(allowed - unavailable, 0)
+    budget = max(view.max_unavailable - count_unavailable(view), 0)
     outdated = [pod for pod in candidates if pod is not None and view.is_outdated(pod)]
     # To replace an unavailable pod costs nothing, and the new template may be what repairs it.
     broken = [pod for pod in outdated if not view.is_available(pod)]
     working = [pod for pod in outdated if view.is_available(pod)]
     return broken + working[:budget]
+
+
+def count_unavailable(view: View) -> int:
+    """The number of wanted ordinals without an available pod."""
+    wanted = identity.wanted_ordinals(view.stateful_set)
+    available = {identity.ordinal_of(pod) for pod in view.owned if view.is_available(pod)}
+    return len(wanted) - sum(ordinal in wanted for ordinal in available)
 
 
 def _choose_one_outdated(view: View, highest_first: Sequence[Pod | None]) -> list[Pod]:

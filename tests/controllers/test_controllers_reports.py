@@ -8,7 +8,7 @@ from collections import Counter
 import pytest
 
 from apimachinery import errors
-from componentbase import metrics, virtualtime
+from componentbase import features, metrics, virtualtime
 from componentbase.log import V2
 from controllers.cronjob import CronJobController
 from controllers.deployment import DeploymentController
@@ -16,9 +16,11 @@ from controllers.garbage import GarbageCollector
 from controllers.job import JobController
 from controllers.nodelifecycle import NodeLifecycleController, TaintEvictionController
 from controllers.replicaset import ReplicaSetController
+from controllers.statefulset import StatefulSetController
 from kubeclient import resources as r
 from tests.controllers import make
 from tests.controllers.make import changed
+from tests.controllers.statefulsets import statefulset
 from tests.controllers.world import World
 
 REPLICA_SETS = functools.partial(ReplicaSetController, workers=1)
@@ -139,3 +141,29 @@ def test_each_job_of_a_cron_job_has_a_skew() -> None:
     before = scrape()
     virtualtime.run(scenario())
     assert (scrape() - before)[("cronjob_controller_job_creation_skew_duration_seconds_count",)] == 2
+
+
+@pytest.mark.parametrize(
+    ("version", "series"), [("1.36", {}), ("1.37", {"max_unavailable": 1, "unavailable_replicas": 2})]
+)
+def test_a_stateful_set_has_gauges_until_it_is_deleted(version: str, series: dict[str, int]) -> None:
+    def gauges() -> dict[str, float]:
+        own = {
+            key[0]: value for key, value in scrape().items() if key[1:] == ("default", "db", "OrderedReady")
+        }
+        return {name.removeprefix("statefulset_controller_statefulset_"): own[name] for name in own}
+
+    async def scenario() -> None:
+        world = World()
+        world.api.put(r.STATEFULSETS, statefulset(3))
+        async with world.running(StatefulSetController):
+            await world.settle()
+            world.kubelets()
+            await world.pass_time(1)
+            assert gauges() == series
+            world.api.drop(r.STATEFULSETS, "db", "default")
+            await world.settle()
+            assert gauges() == {}
+
+    with features.configured([], [version]):
+        virtualtime.run(scenario())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -79,6 +80,13 @@ def test_plan(
     plan = compute_plan(view(sts, *(member(sts, n, revision, ready=ready) for n, revision, ready in pods)))
     assert list(plan.create) == create
     assert [identity.ordinal_of(pod) for pod in plan.delete] == delete
+
+
+@pytest.mark.parametrize(("default", "deleted"), [(None, "db-2"), (1, "db-0")])
+def test_a_set_from_before_max_unavailable_gets_the_default(default: int | None, deleted: str) -> None:
+    sts = statefulset(podManagementPolicy="Parallel")
+    found = replace(view(sts, *members(sts, "old? old old")), default_max_unavailable=default)
+    assert make.names(compute_plan(found).delete) == deleted
 
 
 def test_finished_pods_are_replaced_and_a_terminating_set_does_nothing() -> None:

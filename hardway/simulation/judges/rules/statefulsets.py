@@ -39,6 +39,11 @@ def _is_ordered(stateful_set: StatefulSet) -> bool:
     return stateful_set["spec"]["podManagementPolicy"] == "OrderedReady"
 
 
+def _wait_in_parallel(stateful_set: StatefulSet) -> int:
+    """A Parallel set replaces an outdated pod out of turn until that pod has been ready for this long."""
+    return 0 if _is_ordered(stateful_set) else stateful_set["spec"].get("minReadySeconds", 0)
+
+
 def _ordinals(stateful_set: StatefulSet) -> range:
     start = o.dig(stateful_set, "spec", "ordinals", "start") or 0
     return range(start, start + o.replicas(stateful_set))
@@ -57,7 +62,8 @@ def order_is_kept(change: Change, history: History) -> Objections:
     owner: StatefulSet | None = scaling_owner(change, history, "StatefulSet")
     if owner is None:
         return
-    yield excuses.unless_siblings_are_unknown(change, history)
+    clocks = excuses.unless_clocks_are_wrong(history, wait) if (wait := _wait_in_parallel(owner)) else JUDGED
+    yield excuses.first_excuse(excuses.unless_siblings_are_unknown(change, history), clocks)
     find_objection = _objection_to_creation if change.old is None else _objection_to_deletion
     objections = [find_objection(change.object, each, history) for each in history.recent_versions(owner)]
     if all(objections):
@@ -113,6 +119,8 @@ def _objection_to_deletion(pod: Pod, owner: StatefulSet, history: History) -> st
     # An outdated pod that was ready until recently does not count.
     updated = {_ordinal(other) for other in pods if is_healthy(other) and is_updated(other, owner, history)}
     higher = range(ordinal + 1, _ordinals(owner).stop)
+    if wait := _wait_in_parallel(owner):
+        namesakes += history.recent_versions(pod, history.lag + wait)
     if is_one_by_one and all(map(is_healthy, namesakes)) and not updated.issuperset(higher):
         return "was updated before all pods with a higher ordinal were updated and ready"
     return ""

@@ -70,6 +70,15 @@ def test_a_stateful_set_replaces_outdated_pods_one_by_one():
         assert ordered(current, None, DB, REVISION, (earlier, current)) == ACCEPTED
 
 
+def test_a_parallel_set_may_replace_a_pod_that_is_ready_but_not_yet_available():
+    def judge(owner, ago):
+        became_ready = Write(unready(DB0), DB0, ago=ago)
+        return ordered(DB0, None, spec(owner, minReadySeconds=10), REVISION, DB1, became_ready)
+
+    assert judge(PARALLEL, 9) == ACCEPTED
+    assert "were updated and ready" in judge(PARALLEL, 20) and "were updated and ready" in judge(DB, 9)
+
+
 def test_a_revision_stays_while_a_known_pod_uses_it():
     judge, user = partial(verdict, statefulsets.revisions_in_use_stay), up_to_date(DB0)
     assert judge((REVISION, None, STATEFUL), DB, Write(None, user, ago=3)) == ACCEPTED

@@ -29,15 +29,12 @@ no-service-name:
 - expect Pod: [{spec.subdomain: null}]
 
 events:
-  differs: The verbs have a capital letter from 1.35.
-  steps:
-  - create StatefulSet/db: {<<: *claims, spec.replicas: 1}
-  - *rolled
-  - patch StatefulSet/db: {spec.replicas: 0}
-  - side: ours
-    events StatefulSet/db: ["Normal SuccessfulCreate: Create Claim data-db-0 Pod db-0 in StatefulSet db success", "Normal SuccessfulCreate: Create Pod db-0 in StatefulSet db successful", "Normal SuccessfulDelete: Delete Pod db-0 in StatefulSet db successful"]
-  - side: real
-    events StatefulSet/db: ["Normal SuccessfulCreate: create Claim data-db-0 Pod db-0 in StatefulSet db success", "Normal SuccessfulCreate: create Pod db-0 in StatefulSet db successful", "Normal SuccessfulDelete: delete Pod db-0 in StatefulSet db successful"]
+- create StatefulSet/db: {<<: *claims, spec.replicas: 1}
+- *rolled
+- patch StatefulSet/db: {spec.replicas: 0}
+- events StatefulSet/db: ["Normal SuccessfulCreate: *reate Claim *", "Normal SuccessfulCreate: *reate Pod *", "Normal SuccessfulDelete: *elete Pod *"]
+- since: 35
+  events StatefulSet/db: ["Normal SuccessfulCreate: Create Claim data-db-0 Pod db-0 in StatefulSet db success", "Normal SuccessfulCreate: Create Pod db-0 in StatefulSet db successful", "Normal SuccessfulDelete: Delete Pod db-0 in StatefulSet db successful"]
 
 scales-down-in-order:
 - *three
@@ -190,10 +187,43 @@ partition-above-the-replicas:
 - patch StatefulSet/db: {image: ok-2, spec.replicas: 3, spec.updateStrategy.rollingUpdate.partition: 2}
 - keep Pod: [{image: ok}, {image: ok}, {name: db-2, image: ok-2}]
 
-max-unavailable-needs-its-gate:
-- *parallel
-- patch StatefulSet/db: {image: unready, spec.updateStrategy.rollingUpdate.maxUnavailable: 90%}
-- keep Pod image=unready: [db-2]
+max-unavailable-is-rounded-down:
+  since: 37
+  steps:
+  - *parallel
+  - patch StatefulSet/db: {image: unready, spec.updateStrategy.rollingUpdate.maxUnavailable: 90%}
+  - keep Pod image=unready: [db-1, db-2]
+  - report Pod/db-2: ok
+  - expect Pod: {image: unready, count: 3}
+
+max-unavailable-in-order:
+  since: 37
+  steps:
+  - *three
+  - patch StatefulSet/db: {image: unready, spec.updateStrategy.rollingUpdate.maxUnavailable: 2}
+  - keep Pod: [{name: db-0, image: ok}, {name: db-1, image: unready}]
+
+max-unavailable-counts-the-pods-below-the-partition:
+  since: 37
+  steps:
+  - *parallel
+  - report Pod/db-0: unready
+  - expect StatefulSet/db: {status.readyReplicas: 2}
+  - patch StatefulSet/db: {image: ok-2, spec.updateStrategy.rollingUpdate.partition: 1}
+  - expect StatefulSet/db: {status.observedGeneration: 2}
+  - keep Pod: {image: ok, terminating: false, count: 3}
+  - report Pod/db-0: ok
+  - expect Pod ready=true: [{image: ok}, {image: ok-2}, {image: ok-2}]
+
+parallel-replaces-broken-pods-first:
+  since: 37
+  steps:
+  - *parallel
+  - report Pod/db-0: unready
+  - expect StatefulSet/db: {status.readyReplicas: 2}
+  - patch StatefulSet/db: {image: unready}
+  - keep Pod image=unready: [db-0]
+  - keep Pod image=ok: {ready: true, terminating: false, count: 2}
 
 on-delete:
 - create StatefulSet/db: {spec: {replicas: 2, updateStrategy: {type: OnDelete}}}
@@ -204,15 +234,13 @@ on-delete:
 - expect Pod: [{name: db-0, image: ok-2}, {name: db-1, image: ok}]
 
 on-delete-completes-an-update:
-  differs: Before 1.37, the current revision stays the first one for ever.
-  steps:
-  - create StatefulSet/db: {spec: {replicas: 1, updateStrategy: {type: OnDelete}}}
-  - *rolled
-  - patch StatefulSet/db: {image: ok-2}
-  - expect StatefulSet/db: {status.observedGeneration: 2}
-  - delete Pod/db-0
-  - {keep StatefulSet/db: {status: {readyReplicas: 1, updatedReplicas: 1, currentReplicas: 1}}, side: ours}
-  - {keep StatefulSet/db: {status: {readyReplicas: 1, updatedReplicas: 1, currentReplicas: 0}}, side: real}
+- create StatefulSet/db: {spec: {replicas: 1, updateStrategy: {type: OnDelete}}}
+- *rolled
+- patch StatefulSet/db: {image: ok-2}
+- expect StatefulSet/db: {status.observedGeneration: 2}
+- delete Pod/db-0
+- keep StatefulSet/db: {status: {readyReplicas: 1, updatedReplicas: 1}}
+- {keep StatefulSet/db: {status.currentReplicas: 1}, since: 37}
 
 scales-down-before-it-rolls:
 - *three
