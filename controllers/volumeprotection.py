@@ -1,7 +1,8 @@
 """Protects claims, volumes and VolumeAttributesClasses from deletion while they are in use.
 
 A finalizer holds claims that pods use, volumes that are bound, and classes that claims or volumes
-refer to (StorageObjectInUseProtection, KEP-3751).
+refer to (StorageObjectInUseProtection, KEP-3751). A bound claim also gets the condition `Unused`, whose
+time tells how long no pod has needed it (KEP-5541).
 """
 
 from __future__ import annotations
@@ -10,10 +11,11 @@ from collections.abc import Iterable, Iterator
 from typing import ClassVar
 
 from apimachinery import objects as o
-from apimachinery.api import PersistentVolumeClaim, Pod
+from apimachinery.api import PersistentVolumeClaim, PersistentVolumeClaimCondition, Pod
 from apimachinery.objects import AnyObject
 from apimachinery.persistentvolumes import claim_name
 from apimachinery.volumeprotection import CLAIM_FINALIZER, CLASS_FINALIZER, VOLUME_FINALIZER
+from componentbase import features
 from controllers import pods
 from controllers.runtime import Context, Controller, ignore_not_found, in_namespace
 from kubeclient.resources import (
@@ -24,6 +26,19 @@ from kubeclient.resources import (
     VOLUMEATTRIBUTESCLASSES,
 )
 from kubeclient.rest import RestClient
+
+UNUSED: PersistentVolumeClaimCondition = {
+    "type": "Unused",
+    "status": "True",
+    "reason": "NoPodsUsingPVC",
+    "message": "No pods are currently referencing this PVC",
+}
+USED: PersistentVolumeClaimCondition = {
+    "type": "Unused",
+    "status": "False",
+    "reason": "PodUsingPVC",
+    "message": "A pod is currently referencing this PVC",
+}
 
 
 def claims_of(pod: Pod) -> Iterator[str]:
@@ -40,9 +55,28 @@ def uses(pod: Pod, claim: PersistentVolumeClaim) -> bool:
     """
     if not pods.node_name(pod) or o.name(claim) not in claims_of(pod):
         return False
-    named = (o.dig(volume, "persistentVolumeClaim", "claimName") for volume in o.spec(pod)["volumes"])
     released = o.is_terminating(pod) and not o.meta(pod).get("deletionGracePeriodSeconds")
-    return o.name(claim) in named or (o.is_controlled_by(claim, pod) and not released)
+    return _names(pod, claim) or (o.is_controlled_by(claim, pod) and not released)
+
+
+def needs(pod: Pod, claim: PersistentVolumeClaim) -> bool:
+    """True if the pod has the claim as a volume, and runs or may yet run. It need not have a node."""
+    if o.name(claim) not in claims_of(pod) or _has_stopped(pod):
+        return False
+    return _names(pod, claim) or o.is_controlled_by(claim, pod)
+
+
+def _names(pod: Pod, claim: PersistentVolumeClaim) -> bool:
+    volumes = o.spec(pod)["volumes"]
+    return any(o.dig(volume, "persistentVolumeClaim", "claimName") == o.name(claim) for volume in volumes)
+
+
+def _has_stopped(pod: Pod) -> bool:
+    """Upstream: `IsPodTerminated`."""
+    lists = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
+    states = (each.get("state") or {} for name in lists for each in o.dig(pod, "status", name) or ())
+    is_idle = all("terminated" in state or "waiting" in state for state in states)
+    return pods.is_finished(pod) or (o.is_terminating(pod) and is_idle)
 
 
 def compute_finalizers(obj: AnyObject, finalizer: str, in_use: bool) -> list[str] | None:
@@ -72,9 +106,10 @@ class ClaimProtectionController(Controller):
         claim = self.claims.store.get(key)
         if claim is None:
             return None
-        in_use = self._in_use(claim, in_namespace(self.pods, o.namespace(claim)))
-        finalizers = compute_finalizers(claim, CLAIM_FINALIZER, in_use)
+        neighbours = in_namespace(self.pods, o.namespace(claim))
+        finalizers = compute_finalizers(claim, CLAIM_FINALIZER, self._in_use(claim, neighbours))
         if finalizers is None:
+            await self._report_use(claim, neighbours)
             return None
         if o.is_terminating(claim):
             # A brand-new pod may be missing in the cache, and the deletion is final: list the pods.
@@ -83,6 +118,18 @@ class ClaimProtectionController(Controller):
                 return 1.0
         await write_finalizers(self.client, PERSISTENTVOLUMECLAIMS, claim, finalizers)
         return None
+
+    async def _report_use(self, claim: PersistentVolumeClaim, everyone: Iterable[Pod]) -> None:
+        """Set the condition `Unused`. It waits for the binding, so that the binder meets no conflict."""
+        is_bound = o.status(claim).get("phase") == "Bound" and not o.is_terminating(claim)
+        if not is_bound or not features.enabled("PersistentVolumeClaimUnusedSinceTime"):
+            return
+        wanted = USED if any(needs(pod, claim) for pod in everyone) else UNUSED
+        if o.condition_status(claim, "Unused") != wanted["status"]:
+            conditions = o.set_condition_at(o.status(claim).get("conditions") or [], wanted, self.clock.now())
+            await self.write_status(
+                PERSISTENTVOLUMECLAIMS, claim, {**o.status(claim), "conditions": conditions}
+            )
 
     @staticmethod
     def _in_use(claim: PersistentVolumeClaim, everyone: Iterable[Pod]) -> bool:

@@ -8,6 +8,7 @@ import pytest
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase import features
 from controllers import endpointslicemirroring as mirroring
 from controllers import ttl
 from controllers import volumeprotection as vp
@@ -30,6 +31,7 @@ from kubeclient.resources import (
     VOLUMEATTRIBUTESCLASSES,
 )
 from tests.controllers import make
+from tests.controllers.bench import Bench
 from tests.controllers.conftest import run
 from tests.controllers.world import World
 
@@ -98,6 +100,45 @@ def test_endpoints_written_by_hand_become_slices() -> None:
 def test_protection(terminating: bool, have: list[str], in_use: bool, finalizers: list[str] | None) -> None:
     metadata = make.meta("c", finalizers=have, **({"deletionTimestamp": make.START} if terminating else {}))
     assert vp.compute_finalizers({"metadata": metadata}, "x", in_use) == finalizers
+
+
+NAMED = [{"name": "v", "persistentVolumeClaim": {"claimName": "p-v"}}]
+DELETED = {"deletionTimestamp": make.START}
+
+
+def unused(pod: Object, gate: str = "true", **changes: Object) -> str:
+    """The status that a bound claim's condition `Unused` gets, if it is written."""
+    claim = {"metadata": make.meta("p-v", finalizers=[vp.CLAIM_FINALIZER]), "status": {"phase": "Bound"}}
+    user = make.changed(make.changed(make.pod("p"), spec={"volumes": NAMED}), **pod)
+    claims = [make.changed(claim, **changes)]
+    bench = Bench(ClaimProtectionController, persistentvolumeclaims=claims, pods=[user])
+    with features.configured([f"PersistentVolumeClaimUnusedSinceTime={gate}"]):
+        bench.sync("default/p-v")
+    return o.condition_status(bench.updated(), "Unused") if bench.verbs() else ""
+
+
+@pytest.mark.parametrize(
+    ("pod", "status"),
+    [
+        ({}, "False"),
+        ({"spec": {"nodeName": ""}, "status": {"phase": "Pending"}}, "False"),
+        ({"status": {"phase": "Failed"}}, "True"),
+        ({"metadata": DELETED, "status": {"containerStatuses": [{"state": {"running": {}}}]}}, "False"),
+        ({"metadata": DELETED, "status": {"containerStatuses": [{"state": {"waiting": {}}}]}}, "True"),
+        ({"spec": {"volumes": []}}, "True"),
+        ({"spec": {"volumes": [{"name": "v", "ephemeral": {"volumeClaimTemplate": {}}}]}}, "True"),
+    ],
+)
+def test_a_claim_is_unused_unless_a_pod_may_run_with_it(pod: Object, status: str) -> None:
+    assert unused(pod) == status
+
+
+def test_the_condition_needs_its_gate_a_bound_claim_and_a_change() -> None:
+    assert (
+        unused({}, "false") == unused({}, status={"phase": "Pending"}) == unused({}, metadata=DELETED) == ""
+    )
+    assert unused({}, status={"conditions": [vp.USED]}) == ""
+    assert unused({}, status={"conditions": [vp.UNUSED]}) == "False"
 
 
 def test_a_claim_stays_as_long_as_a_pod_uses_it() -> None:

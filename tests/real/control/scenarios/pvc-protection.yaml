@@ -31,3 +31,24 @@ a-removed-finalizer-comes-back:
 - *claim
 - patch PersistentVolumeClaim/c: {finalizers: null}
 - expect PersistentVolumeClaim/c: {finalizers: [kubernetes.io/pvc-protection]}
+
+a-bound-claim-says-if-it-is-unused:
+  since: 37
+  steps:
+  - *claim
+  - keep PersistentVolumeClaim/c: {conditions: []}
+  - create PersistentVolume/$ns-v
+  - &unused
+    expect PersistentVolumeClaim/c:
+      conditions.Unused: {status: "True", reason: NoPodsUsingPVC, message: No pods are currently referencing this PVC, lastTransitionTime: "20*"}
+  - create Pod/p: {claims: [c], pod.schedulerName: absent}
+  - &used
+    expect PersistentVolumeClaim/c:
+      conditions.Unused: {status: "False", reason: PodUsingPVC, message: A pod is currently referencing this PVC}
+  - delete Pod/p
+  - *unused
+  - create Pod/q: {claims: [c], node: shared}
+  - *used
+  - expect Pod/q: {ready: true}
+  - report Pod/q: exit-0
+  - *unused
