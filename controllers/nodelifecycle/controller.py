@@ -12,6 +12,7 @@ Silence causes no event. So this loop has no queue, and looks at all nodes every
 Invariants:
 
 - Only silence since we became the leader counts. Before that, the API itself may have been down.
+- A node is silent only if the API confirms that its Lease was not renewed. Our watch may be behind.
 - A NoExecute taint is added at the zone's rate, but swapped or removed at once.
 - A node that cannot be written does not stop the others.
 
@@ -29,6 +30,7 @@ from typing import ClassVar
 
 from apimachinery import errors, objects
 from apimachinery.api import Node, NodeCondition
+from componentbase import features
 from componentbase.failures import Contained
 from componentbase.log import V1, V2
 from controllers.nodelifecycle import health, metrics, nodetaints, zones
@@ -133,11 +135,23 @@ class NodeLifecycleController(Periodic):
             return None
         return health.compute_unknown_conditions(node, self.clock.now())
 
+    async def _has_missed_a_renewal(self, name: str) -> bool:
+        """True if the node's stored Lease is not the one that its record is from.
+
+        The manager's own identity reads it, because the role of an older API server does not allow that.
+        """
+        found = await self.ctx.client.list(LEASES, LEASE_NAMESPACE, field_selector=f"metadata.name={name}")
+        seen = self._health[name].lease_heartbeat
+        return any((objects.spec(lease).get("renewTime") or "") != seen for lease in found["items"])
+
     async def _write_unknown_conditions(self, node: Node) -> Node:
+        name = objects.name(node)
+        if features.enabled("NodeControllerLeaseCircuitBreaker") and await self._has_missed_a_renewal(name):
+            self.log.warning("Node seems silent, but the cache of Leases is behind", extra={"node": name})
+            return node
         conditions = self._check_heartbeats(node)
         if conditions is None:
             return node
-        name = objects.name(node)
         silence = self.clock.monotonic() - self._health[name].heard_at
         self.log.log(V2, "Node hasn't been updated", extra={"node": name, "duration": f"{silence:.0f}s"})
         updated = objects.with_status(node, {**objects.status(node), "conditions": conditions})

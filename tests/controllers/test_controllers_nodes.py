@@ -11,7 +11,7 @@ import pytest
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from apimachinery.tolerations import tolerates
-from componentbase import virtualtime
+from componentbase import features, virtualtime
 from controllers import (
     podgc,
 )
@@ -346,6 +346,36 @@ def test_after_a_conflict_the_current_node_decides(error: Exception, ready: str,
     monitor.client.update.side_effect = error
     monitor.client.get.return_value = make.node("n0", ready=ready)
     assert (monitor.tainted_after(), monitor.verbs()) == (0, verbs)
+
+
+def leases(*renewals: str) -> Object:
+    return {
+        "items": [
+            {"metadata": make.meta("n0", "kube-node-lease"), "spec": {"renewTime": at}} for at in renewals
+        ]
+    }
+
+
+@pytest.mark.parametrize(
+    ("stored", "gate", "ready"),
+    [
+        (leases("cached"), True, "Unknown"),
+        (leases(), True, "Unknown"),
+        (leases("later"), True, "True"),
+        (BROKEN, True, "True"),
+        (leases("later"), False, "Unknown"),
+    ],
+)
+def test_the_stored_lease_must_confirm_the_silence(stored: object, gate: bool, ready: str) -> None:
+    monitor = Monitor("True")
+    monitor.cache("leases", *leases("cached")["items"])
+    monitor.client.list.side_effect = [stored]
+    monitor.client.update.side_effect = lambda _, node, **__: monitor.store(_, node)
+    with features.configured([f"NodeControllerLeaseCircuitBreaker={gate}"]):
+        monitor.tainted_after()
+        assert monitor.verbs() == ""
+        monitor.tainted_after(10_000)
+    assert o.condition_status(monitor.nodes.get("n0"), "Ready") == ready
 
 
 def test_each_change_of_a_node_is_one_event() -> None:
