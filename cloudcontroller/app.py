@@ -74,6 +74,11 @@ def declare_flags() -> Flags:
         Options.concurrent_service_syncs,
         "Number of Services to process at the same time.",
     )
+    flags.integer(
+        "concurrent-node-lifecycle-syncs",
+        Options.concurrent_node_lifecycle_syncs,
+        "Number of silent nodes to check at the same time.",
+    )
     return flags
 
 
@@ -84,6 +89,8 @@ def to_options(values: Values) -> Options:
         raise BadFlags("--cloud-provider is required")
     if values.concurrent_service_syncs < 1:
         raise BadFlags("--concurrent-service-syncs must be at least 1")
+    if values.concurrent_node_lifecycle_syncs < 1:
+        raise BadFlags("--concurrent-node-lifecycle-syncs must be at least 1")
     if values.allocate_node_cidrs and values.configure_cloud_routes and not values.cluster_cidr:
         raise BadFlags("--configure-cloud-routes needs --cluster-cidr")
     if values.cluster_cidr:

@@ -20,6 +20,7 @@ class Options:
     node_monitor_period: float = 5.0
     node_status_update_frequency: float = 300.0
     concurrent_service_syncs: int = 1
+    concurrent_node_lifecycle_syncs: int = 1
 
 
 Context = loops.Context[Options]

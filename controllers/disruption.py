@@ -158,7 +158,7 @@ class DisruptionController(Controller):
     account: ClassVar[str] = "disruption-controller"
 
     def __init__(self, ctx: Context) -> None:
-        super().__init__(ctx, component="controllermanager")
+        super().__init__(ctx, workers=ctx.options.concurrent_disruption_syncs, component="controllermanager")
         self.budgets = self.watch(PODDISRUPTIONBUDGETS, self.enqueue)
         self.pods = self.watch(PODS, self._on_pod)
         self.owners = {

@@ -52,15 +52,17 @@ def _declare_not_implemented(flags: Flags) -> None:
     flags.ignore(
         commonflags.GO_TUNING,
         """attach-detach-reconcile-sync-period=1m concurrent-validating-admission-policy-status-syncs=5
+        concurrent-device-taint-eviction-syncs=8 concurrent-resourceclaim-syncs=50
         controller-start-interval=0s disable-attach-detach-reconcile-sync=false
         endpoint-updates-batch-period=0s endpointslice-updates-batch-period=0s min-resync-period=12h
         mirroring-endpointslice-updates-batch-period=0s namespace-sync-period=5m""",
     )
     flags.ignore(
         "the cloud-controller-manager does this",
-        """cloud-config= cluster-name=kubernetes concurrent-service-syncs=1 configure-cloud-routes=true|false
+        """cloud-config= cluster-name=kubernetes configure-cloud-routes=true|false
         external-cloud-volume-plugin= route-reconciliation-period=10s""",
     )
+    flags.ignore("the cloud-controller-manager does this", "concurrent-service-syncs=1", removed=37)
     flags.ignore("FlexVolume is not supported", f"flex-volume-plugin-dir={wellknown.FLEX_VOLUME_PLUGINS}")
     flags.refuse(
         """cidr-allocator-type=RangeAllocator disable-force-detach-on-timeout=false
@@ -93,6 +95,7 @@ def _declare_concurrency(flags: Flags) -> None:
     _option(flags.integer, "concurrent-deployment-syncs", "Workers.")
     _option(flags.integer, "concurrent-daemonset-syncs", "Workers.")
     _option(flags.integer, "concurrent-statefulset-syncs", "Workers.")
+    _option(flags.integer, "concurrent-disruption-syncs", "Workers.")
     _option(flags.integer, "concurrent-job-syncs", "Workers.")
     _option(flags.integer, "concurrent-cron-job-syncs", "Workers.")
     _option(flags.integer, "concurrent-ttl-after-finished-syncs", "Workers.")

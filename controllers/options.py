@@ -15,6 +15,7 @@ class Options:
     concurrent_deployment_syncs: int = 5
     concurrent_daemonset_syncs: int = 2
     concurrent_statefulset_syncs: int = 5
+    concurrent_disruption_syncs: int = 1
     concurrent_job_syncs: int = 5
     concurrent_cron_job_syncs: int = 5
     concurrent_ttl_after_finished_syncs: int = 5

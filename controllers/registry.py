@@ -5,8 +5,9 @@ A new controller is one file and one line here (DESIGN.md, "Adding a controller"
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
+from componentbase import version
 from controllers.accounttokens import TokensController
 from controllers.attachdetach import AttachDetachController
 from controllers.autoscaling import HorizontalPodAutoscalerController
@@ -140,12 +141,18 @@ REFUSED: Sequence[tuple[str, str, str]] = (
         "validatingadmissionpolicy-status",
         "the apiserver has the schemas, so it writes the status of policies itself",
     ),
-    ("node-route-controller", "route", "it is the cloud-controller-manager's"),
-    ("service-lb-controller", "service", "it is the cloud-controller-manager's"),
-    ("cloud-node-lifecycle-controller", "cloud-node-lifecycle", "it is the cloud-controller-manager's"),
 )
+# Names that only the manager of an older version knows, by the version that has removed them.
+REMOVED: Mapping[int, Sequence[tuple[str, str, str]]] = {
+    37: (
+        ("node-route-controller", "route", "it is the cloud-controller-manager's"),
+        ("service-lb-controller", "service", "it is the cloud-controller-manager's"),
+        ("cloud-node-lifecycle-controller", "cloud-node-lifecycle", "it is the cloud-controller-manager's"),
+    ),
+}
 
 
 def select(wanted: Sequence[str]) -> list[Entry[Options]]:
     """Return the controllers that the `--controllers` flag selects. Raises UnknownController."""
-    return selection.select(wanted, CONTROLLERS, REFUSED)
+    older = [row for minor, rows in REMOVED.items() if minor > version.MINOR for row in rows]
+    return selection.select(wanted, CONTROLLERS, [*REFUSED, *older])

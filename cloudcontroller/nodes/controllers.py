@@ -11,6 +11,7 @@ from cloudcontroller.cloud import CloudError
 from cloudcontroller.nodes import plan
 from cloudcontroller.nodes.taints import SHUT_DOWN, UNINITIALIZED, has_taint, without_taint
 from cloudcontroller.runtime import Context, Periodic
+from componentbase import tasks
 from componentbase.failures import Contained
 from kubeclient.manager.loops import ignore_not_found
 from kubeclient.resources import NODES
@@ -76,9 +77,14 @@ class NodeLifecycleController(Periodic):
         self.nodes = ctx.informers.informer(NODES)
 
     async def step(self) -> None:
-        for node in self.nodes.store.list():
-            with Contained(self.log, "node not checked", node=o.name(node)):
-                await ignore_not_found(self._look_at(node))
+        nodes = iter(self.nodes.store.list())  # the workers share it
+
+        async def work() -> None:
+            for node in nodes:
+                with Contained(self.log, "node not checked", node=o.name(node)):
+                    await ignore_not_found(self._look_at(node))
+
+        await tasks.all_of(work() for _ in range(self.ctx.options.concurrent_node_lifecycle_syncs))
 
     async def _look_at(self, node: Node) -> None:
         if not plan.is_silent(node):

@@ -97,6 +97,14 @@ def test_silent_nodes_are_checked_in_each_period(daemon: Daemon, router: Command
     assert gaps(at for at, command in router if "link show" in command) == [7, 7]
 
 
+def test_silent_nodes_are_checked_concurrently(daemon: Daemon) -> None:
+    for number in range(5):
+        daemon.api.put(NODES, node(f"gone-{number}", ready="Unknown"))
+    daemon.api.hangs = lambda sent: sent.method == "DELETE"
+    daemon.run_for(5, "--controllers=cloud-node-lifecycle", "--concurrent-node-lifecycle-syncs=3")
+    assert len(daemon.api.hanging) == 3
+
+
 def test_services_are_synced_concurrently(daemon: Daemon) -> None:
     for number in range(5):
         daemon.api.put(SERVICES, service(f"web-{number}"))

@@ -40,6 +40,7 @@ def test_a_loop_runs_only_if_it_is_configured(
         ("--cloud-provider=", "--cloud-provider is required"),
         ("--tls-cert-file=server.pem", "--tls-cert-file and --tls-private-key-file go together"),
         ("--concurrent-service-syncs=0", "at least 1"),
+        ("--concurrent-node-lifecycle-syncs=0", "at least 1"),
         ("--allocate-node-cidrs", "needs --cluster-cidr"),
     ],
 )

@@ -91,6 +91,7 @@ WORKERS: dict[str, tuple[str, GVR, Object]] = {
     ),
     "--concurrent-daemonset-syncs": ("daemonset", r.DAEMONSETS, {"spec": SELECTING}),
     "--concurrent-deployment-syncs": ("deployment", r.DEPLOYMENTS, {"spec": make.deployment()["spec"]}),
+    "--concurrent-disruption-syncs": ("disruption", r.PODDISRUPTIONBUDGETS, {"spec": {"minAvailable": 1}}),
     "--concurrent-endpoint-syncs": ("endpoint", r.SERVICES, {"spec": make.service()["spec"]}),
     "--concurrent-ephemeralvolume-syncs": ("ephemeral-volume", r.PODS, {"spec": {"volumes": [EPHEMERAL]}}),
     "--concurrent-gc-syncs": ("garbagecollector", r.CONFIGMAPS, {"metadata": {"ownerReferences": [OWNER]}}),

@@ -9,10 +9,12 @@ import pytest
 
 from apimachinery.objects import Object
 from apiserver.kinds import SCHEME
+from componentbase import version
 from controllers import app, clusterroleaggregation, registry
 from controllers.clusterroleaggregation import ClusterRoleAggregationController
 from controllers.flags import declare_flags, to_options
 from kubeclient.manager.process import BadFlags
+from kubeclient.manager.selection import UnknownController
 from kubeclient.resources import CLUSTERROLES
 from tests.controllers import make
 from tests.controllers.conftest import run
@@ -46,6 +48,13 @@ def test_names_are_unique_and_unknown_ones_refused(capsys: pytest.CaptureFixture
     assert "'storage-version-gc' is not part of this manager: StorageVersions" in capsys.readouterr().err
     assert app.main(["--kubeconfig=/nowhere", "--controllers=*,-no-such-controller"]) == 2
     assert "'no-such-controller' is not in the list of known controllers" in capsys.readouterr().err
+
+
+def test_only_an_older_manager_knows_the_controllers_of_the_cloud(monkeypatch: pytest.MonkeyPatch) -> None:
+    with pytest.raises(UnknownController, match="not in the list"):
+        registry.select(["-route"])
+    monkeypatch.setattr(version, "MINOR", 36)
+    assert registry.select(["-route"]) == []
 
 
 def test_what_is_refused_because_its_kind_is_not_served_is_not_served() -> None:
