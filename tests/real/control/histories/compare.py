@@ -18,7 +18,7 @@ from tests.apiserver import devserver
 from tests.real.control import runner, steps, tables
 from tests.real.control.histories import generate, snapshot
 from tests.real.control.histories.generate import Action, Row
-from tests.real.control.plane import SIDES
+from tests.real.control.plane import minor_of
 from tests.real.control.session import SHARED, Failed, Session
 
 CONCURRENCY = 25
@@ -28,6 +28,8 @@ SETTLED = 20.0
 """Seconds without a change after which unequal sides will stay so."""
 NUDGED = ("PodDisruptionBudget", "StatefulSet", "DaemonSet")
 """Their real controllers do not watch all that they read, and notice it at the object's next change."""
+BEFORE_37 = ("--feature-gates=MaxUnavailableStatefulSet=false",)
+"""The flags that make our side update StatefulSets as the real controller did before 1.37."""
 
 
 @dataclass
@@ -87,7 +89,7 @@ async def _drain_budgets(session: Session) -> None:
     await _perform(session, [{f"create {probe}": None}, synced, {f"delete {probe}": None}])
 
 
-async def _rest(ours: Session, real: Session) -> tuple[snapshot.Snapshot, snapshot.Snapshot]:
+async def _rest(ours: Session, real: Session, minor: int) -> tuple[snapshot.Snapshot, snapshot.Snapshot]:
     """Wait until both sides rest, and return their states."""
     began, nudges = time.monotonic(), 2
     while True:
@@ -95,7 +97,7 @@ async def _rest(ours: Session, real: Session) -> tuple[snapshot.Snapshot, snapsh
         if quiet < QUIET:
             await asyncio.sleep(QUIET - quiet)
             continue
-        if await _complete_updates(real):
+        if minor < 37 and await _complete_updates(real):
             await asyncio.sleep(QUIET)
         left, right = (snapshot.take(each.view.objects, each.namespace) for each in (ours, real))
         behind = any(snapshot.is_behind(each.view.objects) for each in (ours, real))
@@ -122,7 +124,7 @@ async def play(runners: Sequence[runner.Runner], actions: Sequence[Action]) -> D
             if not (rows := snapshot.rows_of(action, real.view.objects, real.namespace)):
                 continue
             await asyncio.gather(_perform(ours, rows), _perform(real, rows))
-            left, right = await _rest(ours, real)
+            left, right = await _rest(ours, real, runners[1].daemons.minor)
             done += rows
             if kinds := [kind for kind in left if left[kind] != right[kind]]:
                 return Difference(done, number, {k: left[k] for k in kinds}, {k: right[k] for k in kinds})
@@ -178,6 +180,7 @@ def run(
     seeds: Iterable[int], folder: Path, done: Callable[[Outcome], None], *, shrinking: bool = True
 ) -> None:
     """Start both sides with their logs in `folder`, and call `done` for each seed."""
+    flags = BEFORE_37 if minor_of("real") < 37 else ()
 
     async def one(runners: Sequence[runner.Runner], slots: asyncio.Semaphore, seed: int) -> None:
         async with slots:
@@ -185,11 +188,14 @@ def run(
 
     async def main(servers: Sequence[devserver.Running]) -> None:
         async with runner.started("ours", servers[0]) as ours, runner.started("real", servers[1]) as real:
-            for each in (ours, real):
-                await each.prepare(tables.Scenario("", ()))
+            for each, manager in ((ours, flags), (real, ())):
+                await each.prepare(tables.Scenario("", (), manager=manager))
                 await asyncio.gather(*map(each.cache.watch, snapshot.FIELDS))
             slots = asyncio.Semaphore(CONCURRENCY)
             await asyncio.gather(*(one((ours, real), slots, seed) for seed in seeds))
 
-    with contextlib.ExitStack() as stack:
-        asyncio.run(main([stack.enter_context(devserver.running(folder / side)) for side in SIDES]))
+    with (
+        devserver.running(folder / "ours", overrides=flags) as ours,
+        devserver.running(folder / "real") as real,
+    ):
+        asyncio.run(main([ours, real]))

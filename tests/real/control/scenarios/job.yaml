@@ -98,6 +98,13 @@ a-success-resets-the-back-off:
 - report Pod phase=Running: exit-0
 - expect Job/j: {status: {succeeded: 1, active: 2}}
 
+the-status-is-written-during-a-back-off:
+  since: 37
+  steps:
+  - *two
+  - {report Pod: {state: exit-1, ago: -500}, first: 1}
+  - keep Job/j: {status: {failed: 1, active: 1, ready: 1}}
+
 the-back-off-after-a-restart:
   differs: The real controller forgets the back-off. Ours reads it from the failed pods.
   steps:
@@ -185,14 +192,11 @@ created-suspended:
 - events Job/j: ["Normal Suspended: Job suspended", "Normal Resumed: Job resumed", "Normal SuccessfulCreate: *"]
 
 suspending-deletes-pods-without-failures:
-  differs: From 1.36, suspending clears the start time.
-  steps:
-  - *two
-  - patch Job/j: {spec.suspend: true}
-  - expect Pod: 0
-  - expect Job/j: {status: {active: 0, ready: 0, failed: 0, terminating: 0}, conditions.Suspended.status: "True"}
-  - {expect Job/j: {status.startTime: null}, side: ours}
-  - {expect Job/j: {status.startTime: "*"}, side: real}
+- *two
+- patch Job/j: {spec.suspend: true}
+- expect Pod: 0
+- expect Job/j: {status: {active: 0, ready: 0, failed: 0, terminating: 0}, conditions.Suspended.status: "True"}
+- {expect Job/j: {status.startTime: null}, since: 36}
 
 pods-that-a-suspension-deletes-cause-no-back-off:
 - create Job/j: {template.metadata.labels.slow: ""}

@@ -127,13 +127,11 @@ replaces-a-failed-pod-and-keeps-it:
 - expect ReplicaSet/web: {status.replicas: 2}
 
 replaces-a-terminating-pod-at-once:
-  differs: status.terminatingReplicas is on from 1.35.
-  steps:
-  - create ReplicaSet/web: {template.metadata.labels.slow: ""}
-  - delete Pod ready=true
-  - expect Pod ready=true: [{terminating: true}, {terminating: false}]
-  - {expect ReplicaSet/web: {status: {replicas: 1, readyReplicas: 1, terminatingReplicas: 1}}, side: ours}
-  - {expect ReplicaSet/web: {status: {replicas: 1, readyReplicas: 1, terminatingReplicas: null}}, side: real}
+- create ReplicaSet/web: {template.metadata.labels.slow: ""}
+- delete Pod ready=true
+- expect Pod ready=true: [{terminating: true}, {terminating: false}]
+- expect ReplicaSet/web: {status: {replicas: 1, readyReplicas: 1}}
+- {expect ReplicaSet/web: {status.terminatingReplicas: 1}, since: 35}
 
 min-ready-seconds:
 - create ReplicaSet/web: {spec.minReadySeconds: 1000}
