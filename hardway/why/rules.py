@@ -23,6 +23,7 @@ from hardway.why import (
     ingresses,
     jobs,
     kinds,
+    migrations,
     namespaces,
     nodes,
     permissions,
@@ -74,6 +75,7 @@ RULES: Mapping[tuple[str, str], Rule] = {
     ("admissionregistration.k8s.io", "ValidatingWebhookConfiguration"): webhooks.configuration,
     ("certificates.k8s.io", "CertificateSigningRequest"): access.signing_request,
     ("certificates.k8s.io", "PodCertificateRequest"): certificates.request,
+    ("storagemigration.k8s.io", "StorageVersionMigration"): migrations.migration,
 }
 
 

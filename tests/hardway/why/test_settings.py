@@ -95,6 +95,10 @@ def board(status: Any, *more: Object, **meta: Any) -> list[Object]:
     return [made(BOARDS, meta=meta, status=status), *more]
 
 
+def migration(message: str = "", **statuses: str) -> list[Object]:
+    return [made(r.STORAGEVERSIONMIGRATIONS, status=conditions(message, **statuses))]
+
+
 def hook(**fields: Any) -> list[Object]:
     configuration, *others = webhook()
     return [configuration | {"webhooks": [configuration["webhooks"][0] | fields]}, *others]
@@ -145,6 +149,11 @@ CASES = [
          ""),
     Case("local APIService", [made(r.APISERVICES, status=conditions(Available="False"))],
          "Available is False"),
+    Case("finished migration", migration(Running="False", Succeeded="True"), "", never="Note:"),
+    Case("failed migration", migration("denied", Running="False", Failed="True"), "has failed. denied"),
+    Case("waiting migration", migration(), "earlier migration"),
+    transient("running migration", migration(Running="True"), "still running"),
+    Case("stuck migration", migration("transient error: x", Running="True"), "retrying", "Keep the old"),
     # Webhooks
     Case("ignored webhook", hook(failurePolicy="Ignore")[:1], "does not exist", "so the API skips it"),
     Case("required webhook", hook()[:1], "does not exist", never="skips"),
