@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
+import shutil
 import signal
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -13,6 +15,7 @@ import httpx
 
 from etcdlite.client import EtcdClient
 from etcdlite.tools.dump import dump_database
+from tests.programs import identity
 from tests.support import commandlines
 from tests.support.launcher import START_SECONDS, Daemon, is_listening
 from tests.support.polling import poll_async
@@ -20,6 +23,7 @@ from tests.support.ports import free_port
 
 FLUSH_SECONDS = 60.0
 KINDS = ("etcdlite", "etcd")
+OLD_ETCD = "etcd before 3.6"  # a further kind, which still has the v2 API
 NEEDS = {"etcdlite": (), "etcd": ("etcd",)}
 
 
@@ -46,6 +50,13 @@ class MemberProcess(Daemon):
         await poll_async(is_flushed, FLUSH_SECONDS, pause=0.05)
 
 
+def program(kind: str) -> list[str]:
+    if kind == OLD_ETCD:  # the set-up provides one, but a newer one may come first
+        found = filter(None, (shutil.which("etcd", path=folder) for folder in os.get_exec_path()))
+        return [next(each for each in found if identity.version(Path(each)) < (3, 6))]
+    return commandlines.ours("etcdlite") if kind == "etcdlite" else ["etcd"]
+
+
 def member(
     kind: str,
     folder: Path,
@@ -59,11 +70,10 @@ def member(
     client, peer, metrics = (free_port() for _ in range(3))
     client_url, peer_url = f"{scheme}://127.0.0.1:{client}", f"http://127.0.0.1:{peer}"
     peer_urls = dict(part.split("=") for part in cluster.split(",")) if cluster else {name: peer_url}
-    program = commandlines.ours("etcdlite") if kind == "etcdlite" else ["etcd"]
     metrics_url = f"http://127.0.0.1:{metrics}"
     flags = commandlines.etcd(name, folder / name, client_url, peer_urls)
     flags["listen-metrics-urls"] = metrics_url
-    command = [*program, *commandlines.arguments(flags), *extra]
+    command = [*program(kind), *commandlines.arguments(flags), *extra]
     return MemberProcess(
         command,
         folder / f"{name}.log",

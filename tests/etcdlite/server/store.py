@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cached_property
 from typing import Any, NamedTuple
 
 import grpc
@@ -33,7 +34,11 @@ class Store:
     def __init__(self, url: str) -> None:
         self._channel = grpc.insecure_channel(url.removeprefix("http://"))
         self._base = 0
-        self.version = members.version(url)
+        self._url = url
+
+    @cached_property
+    def version(self) -> tuple[int, ...]:
+        return members.version(self._url)
 
     def __enter__(self) -> Store:
         self.invoke(rpc.DeleteRangeRequest(key=b"\0", range_end=b"\0"))

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.etcdlite.server import members
 from tests.etcdlite.server.etcdctl import Ctl
 from tests.programs.identity import assert_real_process
 from tests.support.polling import poll
@@ -27,7 +28,13 @@ def proxy(store: str, tmp_path: Path) -> Iterator[str]:
     """The proxy's URL."""
     port = free_port()
     endpoints = store.removeprefix("http://")
-    command = ["etcd", "grpc-proxy", "start", f"--endpoints={endpoints}", f"--listen-addr=127.0.0.1:{port}"]
+    command = [
+        *members.program(members.OLD_ETCD),
+        "grpc-proxy",
+        "start",
+        f"--endpoints={endpoints}",
+        f"--listen-addr=127.0.0.1:{port}",
+    ]
     with (tmp_path / "proxy.log").open("wb") as log:
         process = subprocess.Popen(command, cwd=tmp_path, stdout=log, stderr=log)
     try:

@@ -20,7 +20,10 @@ from tests.support.seeds import IS_LONG, sample
 
 pytestmark = [pytest.mark.needs("root", "patroni-image"), pytest.mark.minutes(3), pytest.mark.timeout(600)]
 
-STORES = ["etcdlite", *([pytest.param("etcd", marks=pytest.mark.needs("etcd>=3.5"))] if IS_LONG else [])]
+STORES = [
+    "etcdlite",
+    *([pytest.param(members.OLD_ETCD, marks=pytest.mark.needs("etcd>=3.5"))] if IS_LONG else []),
+]
 
 
 @pytest.fixture(scope="module")

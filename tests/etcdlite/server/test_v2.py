@@ -128,7 +128,7 @@ def two(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[members.Membe
     extra = ["--enable-v2"]
     with (
         members.running("etcdlite", folders[0], extra=extra) as ours,
-        members.running("etcd", folders[1], extra=extra) as real,
+        members.running(members.OLD_ETCD, folders[1], extra=extra) as real,
     ):
         # The real etcd has counted its member, the member's name, and the version of the cluster.
         end = time.monotonic() + START_SECONDS
@@ -262,7 +262,7 @@ def test_backup_and_restart(two: list[members.MemberProcess], tmp_path: Path) ->
     ours.start()
     ours.wait_ready()
     assert [run(ours, command) for command in reads] == before
-    with members.running("etcd", tmp_path, extra=["--enable-v2", "--force-new-cluster"]) as real:
+    with members.running(members.OLD_ETCD, tmp_path, extra=["--enable-v2", "--force-new-cluster"]) as real:
         index = re.compile(r"\nIndex: \d+")  # a new cluster adds its own changes
         for command, (status, text, _) in zip(reads, before, strict=True):
             assert index.sub("", run(real, command)[1]) == index.sub("", text), status

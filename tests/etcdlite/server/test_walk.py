@@ -18,6 +18,7 @@ import pytest
 from tests.etcdlite.server import members
 from tests.etcdlite.server.members import MemberProcess, running, running_cluster
 from tests.etcdlite.server.walker import Walker, normal
+from tests.support.needs import version_of
 from tests.support.polling import poll
 from tests.support.ports import free_port
 
@@ -301,8 +302,10 @@ def walk_membership(ctl: Walker, kind: str, now: list[MemberProcess]) -> None:
     learner.start()
     now.append(learner)
     learner.wait_ready()
-    for words in (("get", "/before", "--consistency=s"), ("get", "/before"), ("put", "/x", "1")):
+    for words in (("get", "/before", "--consistency=s"), ("put", "/x", "1")):
         ctl(f"--endpoints={learner.client_url}", *words)
+    if version_of("etcd") >= (3, 6):  # an older one refuses with a code after which etcdctl tries again
+        ctl(f"--endpoints={learner.client_url}", "get", "/before")
     end = time.monotonic() + 15
     while "promoted" not in ctl("member", "promote", id, silent=True) and time.monotonic() < end:
         time.sleep(0.3)
