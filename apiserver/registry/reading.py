@@ -9,6 +9,7 @@ The rules for versions are those of Kubernetes' page "Resource versions":
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from itertools import islice
@@ -19,10 +20,11 @@ from apiserver.registry import storageerrors
 from apiserver.registry.storageerrors import until_deadline
 from apiserver.request.options import ListOptions, parse_version
 from apiserver.storage import continuation
-from apiserver.storage.cacher import Cacher
+from apiserver.storage.cacher import PAGE, Cacher
 from apiserver.storage.continuation import Continuation
 from apiserver.storage.entries import decode_converted, make_entry
-from apiserver.storage.interface import PREFIX, Compacted, FutureRevision, StorageError, Store, Stored
+from apiserver.storage.interface import PREFIX, Compacted, FutureRevision, Page, StorageError, Store, Stored
+from apiserver.storage.pages import read_pages
 from apiserver.storage.watchcache import NODE, Entry, ResourceCache
 from componentbase.pacing import paced
 
@@ -237,31 +239,46 @@ class Reader:
     ) -> Listing:
         """Read a past revision from etcd."""
         prefix = storage_prefix(kind, namespace if kind.namespaced else "")
-        position, entries, remaining = prefix + start, [], None
         try:
-            while True:
-                page = await until_deadline(
-                    self._store.list, prefix, start=position, limit=options.limit, revision=revision
-                )
-                if reasons := [item.fault for item in page.items if item.fault]:
-                    raise storageerrors.unreadable_in_list(kind, reasons)
-                decoded = await self._decode(kind, page.items)
-                entries += [entry for entry in decoded if accepts is None or accepts(entry)]
-                if not page.more or (options.limit and len(entries) >= options.limit):
-                    break
-                position = page.items[-1].key + "\0"
+            entries, page = await until_deadline(
+                self._collect, kind, prefix, prefix + start, revision, options.limit, accepts
+            )
         except Compacted:
-            raise self._expired(kind, position[len(prefix) :], bool(start)) from None
+            raise self._expired(kind, start, bool(start)) from None
         except FutureRevision:
             raise storageerrors.too_large_version(revision, self._cacher.revision) from None
         except StorageError as error:
             raise storageerrors.as_status(error, kind) from error
-        token = ""
-        if page.more:
-            last = page.items[-1].key[len(prefix) :]
-            token = continuation.encode(Continuation(revision, last + "\0"))
-            remaining = page.count - len(page.items) if accepts is None else None
-        return Listing(entries, revision, token, remaining)
+        if not page.more:
+            return Listing(entries, revision)
+        last = page.items[-1].key[len(prefix) :]
+        token = continuation.encode(Continuation(revision, last + "\0"))
+        return Listing(entries, revision, token, page.count - len(page.items) if accepts is None else None)
+
+    async def _collect(
+        self,
+        kind: Kind,
+        prefix: str,
+        start: str,
+        revision: int,
+        limit: int,
+        accepts: Callable[[Entry], bool] | None,
+    ) -> tuple[Entries, Page]:
+        """Read pages until they have `limit` matching entries. Returns those, and the last page."""
+        entries: Entries = []
+        faults: list[str] = []
+        pages = read_pages(self._store, prefix, limit or PAGE, start=start, revision=revision)
+        async with contextlib.aclosing(pages):
+            async for page in pages:
+                faults += [item.fault for item in page.items if item.fault]
+                if not faults:
+                    decoded = await self._decode(kind, page.items)
+                    entries += filter(accepts, decoded) if accepts else decoded
+                if limit and (faults or len(entries) >= limit):
+                    break
+        if faults:
+            raise storageerrors.unreadable_in_list(kind, faults)
+        return entries, page
 
     async def _decode(self, kind: Kind, items: Iterable[Stored]) -> Entries:
         """The entries of stored objects. Most have not changed since, so the cache has them."""

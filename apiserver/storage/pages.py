@@ -18,9 +18,11 @@ from componentbase import features
 logger = logging.getLogger("apiserver.storage")
 
 
-async def read_pages(store: Store, prefix: str, size: int) -> AsyncGenerator[Page]:
-    """Yield the keys in pages of at most `size`. Raises StorageError."""
-    page = await store.list(prefix, limit=size)
+async def read_pages(
+    store: Store, prefix: str, size: int, *, start: str = "", revision: int = 0
+) -> AsyncGenerator[Page]:
+    """Yield the keys from `start` on, in pages of at most `size`. Raises StorageError."""
+    page = await store.list(prefix, start=start, limit=size, revision=revision)
     yield page
     if page.more and features.enabled("EtcdRangeStream"):
         stream = store.stream(prefix, start=_key_after(page), revision=page.revision, size=size)

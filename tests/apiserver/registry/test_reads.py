@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from typing import Any
+from unittest import mock
 
 import orjson
 import pytest
@@ -152,6 +153,20 @@ def test_versions_of_a_list() -> None:
         await api.fails(422, "Invalid", "GET", bad)
         await api.fails(400, "BadRequest", "GET", f"{CONFIG_MAPS}?resourceVersion=x")
 
+    run(test)
+
+
+def test_a_list_of_the_past_is_not_read_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def test(api: Harness) -> None:
+        await fill(api, 5)
+        before = (await api.ok("GET", CONFIG_MAPS))["metadata"]["resourceVersion"]
+        await api.ok("DELETE", f"{CONFIG_MAPS}/m04")
+        with mock.patch.object(api.store, "stream", wraps=api.store.stream) as stream:
+            exact = await api.ok("GET", f"{CONFIG_MAPS}?resourceVersion={before}&resourceVersionMatch=Exact")
+        assert names(exact) == ["m00", "m01", "m02", "m03", "m04"]
+        assert "continue" not in exact["metadata"] and stream.call_count == 1
+
+    monkeypatch.setattr("apiserver.registry.reading.PAGE", 2)
     run(test)
 
 
