@@ -22,7 +22,7 @@ from tests.real import servers
 from tests.real.access.client import Client
 
 pytestmark = pytest.mark.needs("kube-apiserver", "etcdctl")
-GATES = "--feature-gates=DRADeviceTaints=true,DRAPartitionableDevices=true"  # off in 1.34, on in 1.36
+GATES = "--feature-gates=DRADeviceTaints=true,DRAPartitionableDevices=true"  # off in 1.34
 
 
 @pytest.fixture(scope="module")
@@ -42,7 +42,7 @@ def test_we_have_each_enumerated_value_of_its_openapi_document(real: Running) ->
         if (values := (field.get("items") or field.get("additionalProperties") or field).get("enum"))
     }
     missing = {path: values - set(enums.load().get(path, ())) for path, values in theirs.items()}
-    assert theirs and not any(missing.values()), missing
+    assert theirs and {path: values for path, values in missing.items() if values} == {}
 
 
 def test_slices_and_claims_have_the_outcomes_that_the_quick_tests_expect(
