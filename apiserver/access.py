@@ -99,26 +99,29 @@ class Access:
             raise ValueError("non-webhook authorizer types must remain the same")
         self.authorizer.replace(await asyncio.to_thread(self._configured_authorizers, entries))
 
-    def _authorizers(self) -> list[Authorizer]:
+    def _authorizers(self) -> dict[str, Authorizer]:
         if self.values.authorization_config:
             return self._configured_authorizers(self._read_authorizers())
-        return [self._authorizer(mode) for mode in self.values.authorization_mode]
+        names = {
+            mode: "default" if mode == "Webhook" else mode.lower() for mode in self.values.authorization_mode
+        }
+        return {name: self._authorizer(mode) for mode, name in names.items()}
 
     def _read_authorizers(self) -> list[dict[str, Any]]:
         return list(
             configuration.load(self.values.authorization_config, "AuthorizationConfiguration")["authorizers"]
         )
 
-    def _configured_authorizers(self, entries: Sequence[dict[str, Any]]) -> list[Authorizer]:
-        authorizers: list[Authorizer] = []
+    def _configured_authorizers(self, entries: Sequence[dict[str, Any]]) -> dict[str, Authorizer]:
+        authorizers: dict[str, Authorizer] = {}
         for entry in entries:
             mode = entry["type"]
             if mode == "Webhook":
-                authorizers.append(configuration.webhook_of(entry, self.hooks))
+                authorizers[entry["name"]] = configuration.webhook_of(entry, self.hooks)
                 continue
             if mode not in self._by_mode:
                 self._by_mode[mode] = self._authorizer(mode)
-            authorizers.append(self._by_mode[mode])
+            authorizers[entry["name"]] = self._by_mode[mode]
         return authorizers
 
     def _authorizer(self, mode: str) -> Authorizer:

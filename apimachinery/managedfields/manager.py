@@ -82,20 +82,22 @@ class Write:
 
 
 def update(write: Write, live: Object | None, new: Object) -> Object:
-    """The new object with updated managedFields. `live` is None at a creation."""
-    if _misfit(write, new):
-        return without_entries(new)  # its fields have no paths, which is no reason to refuse the write
+    """The new object with updated managedFields. `live` is None at a creation.
+
+    An update never fails because of its owners. If they cannot be computed, the stored ones stay.
+    """
     if live is None and not _of(new):
-        return with_entries(new, _first_entries(write, new))
+        return with_entries(new, None if _misfit(write, new) else _first_entries(write, new))
     current = _of(live)
     entries = _chosen(current, _of(new), bool(write.subresource))
     known = owners.decode(entries) or {}
-    if (live is not None and not known) or _misfit_in_other_version(write, known, new):
+    if live is not None and not known:
         return with_entries(new, None)
     unknown = _unknown_versions(write, known)
-    if unknown and write.refuses_unknown_versions:
-        return without_entries(new)  # an update never fails because of its owners
+    is_unusable = _misfit(write, new) or _misfit_in_other_version(write, known, new)
     new = with_entries(new, current)  # the entries themselves are no change
+    if is_unusable or (unknown and write.refuses_unknown_versions):
+        return new
     after = _updated(
         write, _without_unsent(live, new) if live else {}, new, _without_versions(known, unknown)
     )

@@ -4,7 +4,7 @@ and the message of a refusal.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum
 from typing import Protocol
@@ -87,27 +87,27 @@ class AlwaysDeny:
 
 
 class Union:
-    """Several authorizers in order. The first one with an opinion decides.
+    """Several authorizers by their names, in order. The first one with an opinion decides.
     Members of system:masters may do everything.
     """
 
-    def __init__(self, authorizers: Sequence[Authorizer]) -> None:
-        self._authorizers = tuple(authorizers)
+    def __init__(self, authorizers: Mapping[str, Authorizer]) -> None:
+        self.replace(authorizers)
 
-    def replace(self, authorizers: Sequence[Authorizer]) -> None:
+    def replace(self, authorizers: Mapping[str, Authorizer]) -> None:
         """Use these from now on, after their configuration has changed."""
-        self._authorizers = tuple(authorizers)
+        self._authorizers = tuple(authorizers.items())
 
     def authorize(self, wanted: Attributes) -> tuple[Decision, str]:
         if MASTERS in wanted.user.groups:
             return Decision.ALLOW, ""
         reasons = []
-        for authorizer in self._authorizers:
+        for name, authorizer in self._authorizers:
             decision, reason = authorizer.authorize(wanted)
             if decision is not Decision.NO_OPINION:
                 return decision, reason
             if reason:
-                reasons.append(reason)
+                reasons.append(reason if isinstance(reason, Failure) else f"{name}: {reason}")
         if failures := [reason for reason in reasons if isinstance(reason, Failure)]:
             return Decision.NO_OPINION, Failure("\n".join(failures))
         return Decision.NO_OPINION, "\n".join(reasons)

@@ -315,16 +315,8 @@ ROLES: dict[tuple[str, str], list[Rule]] = {
         EVENTS,
     ],
     ("kube-system", "system:controller:bootstrap-signer"): [rule(READ, "", "secrets")],
-    ("kube-system", "system::leader-locking-kube-controller-manager"): [
-        rule("watch", "", "configmaps"),
-        rule("get update", "", "configmaps", "kube-controller-manager"),
-        LEADER_LEASES,
-    ],
-    ("kube-system", "system::leader-locking-kube-scheduler"): [
-        rule("watch", "", "configmaps"),
-        rule("get update", "", "configmaps", "kube-scheduler"),
-        LEADER_LEASES,
-    ],
+    ("kube-system", "system::leader-locking-kube-controller-manager"): [LEADER_LEASES],
+    ("kube-system", "system::leader-locking-kube-scheduler"): [LEADER_LEASES],
     ("kube-public", "system:controller:bootstrap-signer"): [
         rule(READ, "", "configmaps"),
         rule("update", "", "configmaps", "cluster-info"),

@@ -181,8 +181,6 @@ def _zone(name: str) -> datetime.tzinfo:
     try:
         if not colon:
             return zoneinfo.ZoneInfo(name)
-        if not 0 <= int(minutes) < 60:
-            raise Failed(f"timezone offset minutes out of range [0, 59]: {name}")
         offset = int(hours) * 60 + (-int(minutes) if hours.startswith("-") else int(minutes))
         return datetime.timezone(datetime.timedelta(minutes=offset))
     except ValueError, OverflowError, OSError, zoneinfo.ZoneInfoNotFoundError:

@@ -75,7 +75,9 @@ def context(may: str = "", **cached: list[Object]) -> Context:
     reader = SimpleNamespace(get=AsyncMock(side_effect=errors.not_found("", "", "")), reach=AsyncMock())
     registry = SimpleNamespace(reader=reader, settings=SimpleNamespace(now=float))
     cacher = SimpleNamespace(of=lambda kind: Cache(cached.get(kind.resource, [])))
-    return Context(cacher, registry, SCHEME, Union([SimpleNamespace(authorize=authorize)]), None, None, False)
+    return Context(
+        cacher, registry, SCHEME, Union({"test": SimpleNamespace(authorize=authorize)}), None, None, False
+    )
 
 
 def admit(plugin: Plugin, made: Call, refusal: str = "") -> Any:

@@ -20,7 +20,12 @@ REQUEST = Attributes(User("alice"), "get", path="/metrics")
 
 
 def union(results: list[Result]) -> Union:
-    return Union([Mock(authorize=Mock(return_value=result)) for result in results])
+    return Union(
+        {
+            name: Mock(authorize=Mock(return_value=result))
+            for name, result in zip("abc", results, strict=False)
+        }
+    )
 
 
 @pytest.mark.parametrize(
@@ -30,7 +35,7 @@ def union(results: list[Result]) -> Union:
         ([UNSURE, DENIES, ALLOWS], DENIES),
         ([FAILS, ALLOWS], ALLOWS),
         ([FAILS, DENIES], DENIES),
-        ([UNSURE, SILENT, UNSURE], (Decision.NO_OPINION, "unsure\nunsure")),
+        ([UNSURE, SILENT, UNSURE], (Decision.NO_OPINION, "a: unsure\nc: unsure")),
     ],
 )
 def test_the_first_opinion_decides(results: list[Result], expected: Result) -> None:
@@ -46,7 +51,7 @@ def test_no_authorizer_can_deny_system_masters() -> None:
     ("results", "code", "ending"),
     [
         ([SILENT], 403, 'forbidden: User "alice" cannot get path "/metrics"'),
-        ([UNSURE], 403, 'path "/metrics": unsure'),
+        ([UNSURE], 403, 'path "/metrics": a: unsure'),
         ([UNSURE, FAILS, UNSURE], 500, ": down"),
     ],
 )

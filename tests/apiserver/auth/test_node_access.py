@@ -163,10 +163,11 @@ def test_decisions_of_the_authorizer() -> None:
         for request, wanted in DECISIONS.items():
             status = await review(api, request)
             assert status["allowed"] is (wanted is True), request
-            assert wanted is True or status.get("reason", "").startswith(str(wanted)), (request, status)
+            reason = status.get("reason", "").removeprefix("node: ")
+            assert wanted is True or reason.startswith(str(wanted)), (request, status)
         assert (await review(api, "create nodes /", "system:node:"))[
             "reason"
-        ] == 'unknown node for user "system:node:"'
+        ] == 'node: unknown node for user "system:node:"'
         one_value = {"requirements": [{"key": "spec.nodeName", "operator": "In", "values": ["n1,a=b"]}]}
         for selector, allowed in (
             ({"rawSelector": "spec.nodeName=n2,spec.nodeName=n1"}, True),

@@ -35,7 +35,7 @@ def test_a_reason_names_the_binding_or_the_missing_role() -> None:
         assert await reason("system:serviceaccount:default:s", "get") == (
             'RBAC: allowed by RoleBinding "view/default" of ClusterRole "view" to ServiceAccount "s/default"'
         )
-        assert await reason("u", "delete") == f'RBAC: role.{GROUP} "lost" not found'
+        assert await reason("u", "delete") == f'rbac: RBAC: role.{GROUP} "lost" not found'
         assert await reason("u", "list", namespace="other") == ""
         leader = "system:serviceaccount:kube-system:leader-election-controller"
         assert "leader-locking" in await reason(

@@ -14,6 +14,7 @@ from componentbase import tlsutil
 from tests.apiserver.devserver import Running
 from tests.apiserver.harness import Harness, run
 from tests.real import servers
+from tests.support.needs import version_of
 from tests.support.polling import poll_async
 
 CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
@@ -25,6 +26,7 @@ THINGS = f"/apis/{CURRENT}/things"
 APPLY = {"content-type": "application/apply-patch+yaml"}
 MERGE = {"content-type": "application/merge-patch+json"}
 REFUSED = f"500 request to convert CR to an invalid group/version: {REMOVED}"
+UNCHANGED = ["current", "old"]  # before 1.37, these writes dropped all managers
 
 # The error of each write, or the managers after it. Before it, a thing has the managers `old` and `current`.
 EXPECTED: dict[str, str | list[str]] = {
@@ -34,11 +36,11 @@ EXPECTED: dict[str, str | list[str]] = {
     "apply-status": REFUSED,
     "apply-scale": ["current", "new"],
     "apply-with-an-unserved-version": ["current", "new", "old"],
-    "update": [],
-    "update-without-a-change": [],
+    "update": UNCHANGED,
+    "update-without-a-change": UNCHANGED,
     "update-that-removes-the-entry": ["current"],
-    "patch": [],
-    "patch-status": [],
+    "patch": UNCHANGED,
+    "patch-status": UNCHANGED,
     "patch-scale": ["current", "new"],
     "create": [],
     "built-in-create": ["new"],
@@ -201,7 +203,9 @@ def test_the_real_server(tmp_path: Path) -> None:
         tls = tlsutil.client_context(*map(server.inventory.path, ("ca.pem", "admin.pem", "admin-key.pem")))
         url = f"https://127.0.0.1:{server.port}"
         async with httpx.AsyncClient(base_url=url, verify=tls, trust_env=False, timeout=60) as client:
-            assert await play(client) == EXPECTED
+            outcomes = await play(client)
+        dropped = {name: [] for name, managers in EXPECTED.items() if managers is UNCHANGED}
+        assert outcomes == (EXPECTED | dropped if version_of("kube-apiserver") < (1, 37) else EXPECTED)
 
     with servers.real(tmp_path) as server:
         asyncio.run(check(server))

@@ -34,6 +34,9 @@ GO_DETAILS = (
     (re.compile(r"(and status\.conditions): @@.*", re.DOTALL), r"\1"),  # a diff of Go structs
     (re.compile(r'"Unknown"(?= is forbidden: can only delete)'), '"other"'),  # no name in a deletecollection
 )
+# The messages of 1.34, and their later wording.
+OLD_TEXTS = ((re.compile(r'(audience "[^"]*") not found in pod spec volume, (.*) this audience'), r"\2 \1"),)
+AUTHORIZER_NAME = re.compile(r"(?m)(^|(?<=: ))(node|rbac): ")  # before each reason since 1.37
 
 
 def flags(directory: Path, defaults: Object) -> list[str]:
@@ -80,14 +83,22 @@ def results(client: Client, scenario: Scenario) -> dict[str, Object]:
     return client.results
 
 
+def rewrite(results: dict[str, Object], pattern: re.Pattern[str], replacement: str) -> None:
+    for result in results.values():
+        for name in result.keys() & {"message", "reason"}:
+            result[name] = pattern.sub(replacement, result[name])
+
+
 def compare(pair: Pair, scenario: Scenario) -> None:
     real, ours = (results(client, scenario) for client in pair)
     assert real
-    for result in real.values():
-        for pattern, replacement in GO_DETAILS if "message" in result else ():
-            result["message"] = pattern.sub(replacement, result["message"])
+    is_real_older = version_of("kube-apiserver") < (1, version.MINOR)
+    for pattern, replacement in (*GO_DETAILS, *(OLD_TEXTS if is_real_older else ())):
+        rewrite(real, pattern, replacement)
+    if is_real_older:
+        rewrite(ours, AUTHORIZER_NAME, "")
     differing = [case for case in {**real, **ours} if real.get(case) != ours.get(case)]
-    changes = NEWER.get(scenario.__name__, {}) if version_of("kube-apiserver") < (1, version.MINOR) else {}
+    changes = NEWER.get(scenario.__name__, {}) if is_real_older else {}
     listed = {case: result for cases in changes.values() for case, result in cases.items()}
     unexplained = [case for case in differing if case not in listed]
     report = [f"{case}\n  real: {real.get(case)}\n  ours: {ours.get(case)}" for case in unexplained[:10]]

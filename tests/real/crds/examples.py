@@ -168,8 +168,6 @@ EXAMPLES = {
         create(""), 201, {}, since=37),
     "a number is no duration": example(
         INT | rule("duration(self) > duration('1s')"), [], 422, "no matching overload", since=37),
-    "an offset has less than 60 minutes": example(
-        TEXT | rule("timestamp(0).getHours(self) > 0"), create("+01:60"), 422, "out of range", since=37),
     "a name has a bounded cost": example(
         fields() | {"x-kubernetes-embedded-resource": True} | PRESERVE
         | rule("self.metadata.name.contains(self.metadata.generateName)"), [], 201, {}, since=37),
@@ -215,8 +213,9 @@ EXAMPLES = {
         fields(a=PAIR) | PRESERVE, apply(*[{"a": {"a": 1, "c": 1}}] * 2), 200, {"generation": 2}),
     "apply needs the field in each owner's version": example(
         PAIR, change(A1, AB, "apply"), 500, "failed to convert new object", loose=fields(a=INT)),
-    "an update then drops the owners": example(
-        PAIR, change(A1, AB), 200, {CREATOR: None}, loose=fields(a=INT)),
+    "an update then keeps the old owners": example(
+        PAIR, change(A1, AB), 200, {CREATOR: {"f:spec": {".": {}, "f:a": {}}}, UPDATER: None},
+        loose=fields(a=INT), since=37),
     "a set of objects has no owners": example(
         list_of(PAIR | ATOMIC, "set"), [write("create", [A1], LOOSE)], 201, {CREATOR: None}),
     "null and empty differ": example(PAIR | NULLABLE, change(None, {}), 200, {UPDATER: {"f:spec": {}}}),
