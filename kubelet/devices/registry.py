@@ -139,13 +139,13 @@ class Registry:
             await plugin.close()
             raise
         key = (name, socket)
+        self._watches = {other: watch for other, watch in self._watches.items() if not watch.done()}
         if key in self._watches:  # the new plugin has taken the socket of the old one
             self._watches[key].cancel()
         resource = self.resources.setdefault(name, Resource())
         resource.plugin = plugin
         watch = self._tasks.spawn(f"devices/{name}", self._follow_plugin(name, resource, plugin))
         self._watches[key] = watch
-        watch.add_done_callback(lambda _: self._watches.get(key) is watch and self._watches.pop(key))
         return watch
 
     async def _follow_plugin(self, name: str, resource: Resource, plugin: Plugin) -> None:

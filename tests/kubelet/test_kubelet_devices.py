@@ -135,7 +135,8 @@ def test_the_node_follows_the_health_of_devices_and_their_plugin(monkeypatch: py
             assert await run_pod(world, "p", 1) == "b"
             async with Plugin(world.root, "abc").registered():
                 await until_node_has(world, 3, 3)
-        await until_node_has(world, 3, 0)
+            await until_node_has(world, 2, 1)  # the older plugin has taken over again
+        await until_node_has(world, 2, 0)
         monkeypatch.setattr(registry, "GRACE", 0.0)
         await world.kubelet.node.report()
         await until_node_has(world, 0, 0)
