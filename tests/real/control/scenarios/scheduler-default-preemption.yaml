@@ -135,14 +135,17 @@ the-nominated-node-is-kept-from-lower-pods:
 - expect Pod/sneaky: {node: $ns-a}
 
 a-higher-pod-takes-over-the-nomination:
-- *one
-- create Pod/low: {cpu: 2, node: $ns-a, labels.slow: "1"}
-- create Pod/middle: {cpu: 2, priority: $ns-2}
-- expect Pod/middle: {status.nominatedNodeName: $ns-a}
-- create Pod/high: {cpu: 2, priority: $ns-9}
-- expect Pod node=!*: [{name: middle, status.nominatedNodeName: null}, {status.nominatedNodeName: $ns-a}]
-- delete Pod/low: {gracePeriodSeconds: 0}
-- expect Pod node=*: [high]
+  differs: The real scheduler of 1.37 leaves other nominations in place if all victims are terminating already.
+  steps:
+  - *one
+  - create Pod/low: {cpu: 2, node: $ns-a, labels.slow: "1"}
+  - create Pod/middle: {cpu: 2, priority: $ns-2}
+  - expect Pod/middle: {status.nominatedNodeName: $ns-a}
+  - create Pod/high: {cpu: 2, priority: $ns-9}
+  - expect Pod/high: {status.nominatedNodeName: $ns-a}
+  - {expect Pod/middle: {status.nominatedNodeName: null}, side: ours}
+  - delete Pod/low: {gracePeriodSeconds: 0}
+  - expect Pod node=*: [high]
 
 a-new-node-is-better-than-waiting:
 - *one

@@ -59,7 +59,7 @@ too-many:
 - *refused
 
 more-than-a-claim-holds:
-  differs: From 1.37, the error names the request.
+  differs: From 1.37.1, the error names the request.
   steps:
   - *four
   - create ResourceClaim/c: {<<: *one, wants.count: 33}
@@ -67,7 +67,7 @@ more-than-a-claim-holds:
   - side: ours
     expect Pod/p: {conditions.PodScheduled.reason: SchedulerError, refusal: 'running "DynamicResources" filter plugin: claim $ns/c, request *: number of requested devices 33 exceeds the claim limit of 32'}
   - side: real
-    expect Pod/p: {conditions.PodScheduled.reason: SchedulerError, refusal: 'running "DynamicResources" filter plugin: claim $ns/c: number of requested devices 33 exceeds the claim limit of 32'}
+    expect Pod/p: {conditions.PodScheduled.reason: SchedulerError, refusal: 'running "DynamicResources" filter plugin: claim $ns/c*: number of requested devices 33 exceeds the claim limit of 32'}
 
 all:
 - *four
@@ -138,7 +138,7 @@ a-failing-selector-is-an-error:
 - *four
 - create ResourceClaim/c: {<<: *one, wants.selectors: [{cel: {expression: "device.attributes['$ns.example'].nope == 1"}}]}
 - create Pod/p: {devices: [c]}
-- expect Pod/p: {conditions.PodScheduled.reason: SchedulerError, refusal: 'running "DynamicResources" filter plugin: claim $ns/c: selector #0: CEL runtime error: no such key: nope*'}
+- expect Pod/p: {conditions.PodScheduled.reason: SchedulerError, refusal: 'running "DynamicResources" filter plugin: claim $ns/c: selector #0*: CEL runtime error: no such key: nope*'}
 
 a-selector-fails-only-where-it-is-needed:
 - *four
@@ -223,7 +223,8 @@ settings-of-class-and-claim-reach-the-driver:
     - {requests: [r/one], opaque: {driver: $ns.example, parameters: {of: one}}}
 - *runs
 - expect ResourceClaim/c:
-    allocation.devices.config: [{source: FromClass, opaque: {parameters: {of: class}}}, {source: FromClaim, requests: [r/one], opaque: {parameters: {of: one}}}]
+    allocation.devices.config: [{source: FromClass, opaque: {parameters: {of: class}}}, {source: FromClaim, opaque: {parameters: {of: one}}}]
+- {since: 37, expect ResourceClaim/c: {allocation.devices.config: [{requests: null}, {requests: null}]}}
 
 a-pod-without-its-claim-gets-no-node:
 - *four

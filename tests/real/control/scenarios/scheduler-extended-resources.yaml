@@ -92,7 +92,7 @@ the-claim-of-a-failed-binding-is-replaced:
   - expect Pod/p: {status.extendedResourceClaimStatus.resourceClaimName: p-*}
   - set first: $(Pod/p status.extendedResourceClaimStatus.resourceClaimName)
   - expect ResourceClaim/$first: null
-  - delete ValidatingAdmissionPolicyBinding/$ns*
+  - delete ValidatingAdmissionPolicyBinding/$ns
   - expect Pod/p: {node: $ns-a}
   - keep ResourceClaim: [{name: $(Pod/p status.extendedResourceClaimStatus.resourceClaimName)}]
 
@@ -109,6 +109,17 @@ a-pod-preempts-for-cpu-and-then-gets-its-claim:
     - "Warning FailedScheduling: * preemption: found a potential placement for pod on node $ns-a, preempting 1 victims"
     - ...
   - expect Pod: [{node: $ns-a, status.extendedResourceClaimStatus.resourceClaimName: p-*}]
+
+a-taint-evicts-a-pod-with-a-generated-claim:
+  differs: Kubernetes does so only from 1.37.2 on.
+  since: 37
+  steps:
+  - *nodes
+  - *class
+  - create Pod/p: {pod.containers.0.resources: *one}
+  - expect Pod/p: {ready: true}
+  - create DeviceTaintRule/$ns: {spec: {deviceSelector: {driver: $ns.example}, taint: {key: hot, effect: NoExecute}}}
+  - {expect Pod/p: null, side: ours}
 
 a-quota-counts-each-device-once:
   since: 36

@@ -6,11 +6,10 @@ the-pod-goes-where-it-evens-out-the-use:
 - expect Pod/p: {node: $ns-b}
 
 the-change-of-the-balance-counts:
-  differs: Kubernetes 1.36 rates the change of the balance, and 1.34 the balance that results
+  since: 36
   steps:
   - nodes: {a: {cpu: 10, memory: 10Gi}, b: {cpu: 10, memory: 10Gi}}
   - create Pod/a: {node: $ns-a, cpu: 1, memory: 7Gi}
   - create Pod/b: {node: $ns-b, cpu: 4, memory: 4Gi}
   - create Pod/p: {cpu: 1, memory: 1Mi}
-  - {expect Pod/p: {node: $ns-a}, side: ours}
-  - {expect Pod/p: {node: $ns-b}, side: real}
+  - expect Pod/p: {node: $ns-a}
