@@ -126,4 +126,6 @@ async def _members(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
 
 @lru_cache(1)  # the dispatcher gives the same chunk to several watchers in a row
 def _member(chunk: bytes) -> bytes:
-    return isal_zlib.compress(chunk, 1, wbits=_GZIP)
+    # Go's reader keeps a member's last block until the next member begins. So that block must be empty.
+    packer = isal_zlib.compressobj(1, wbits=_GZIP)
+    return packer.compress(chunk) + packer.flush(isal_zlib.Z_SYNC_FLUSH) + packer.flush()

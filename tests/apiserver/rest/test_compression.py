@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gzip
+import zlib
 from typing import Any
 
 import orjson
@@ -78,6 +79,9 @@ def test_a_watch_that_replaces_a_list(version: str, query: str, flags: list[str]
             for name, following in (("first", "second"), ("second", "third")):
                 chunk = await anext(chunks)  # each is whole, so its client need not wait for the next
                 assert f'"name":"{name}"'.encode() in (gzip.decompress(chunk) if compressed else chunk)
+                if compressed:  # Go's reader hands over only what was flushed before the member's end
+                    flushed = chunk[: chunk.rindex(b"\x00\x00\xff\xff") + 4]
+                    assert zlib.decompressobj(31).decompress(flushed) == gzip.decompress(chunk)
                 await api.ok("POST", CONFIG_MAPS, config_map(following))
 
     run(test, *flags)
