@@ -47,10 +47,10 @@ def _wanted_file(
             return clusters.DEFAULT  # until the backup is read
     if command.creates and not is_refused:
         size = (arguments.controllers, arguments.workers)
-        others = [getattr(arguments, name, None) for name in ("tracing", "ip_family")]
-        if any(option is not None for option in (*size, *others)):
+        tracing, ip_family = (getattr(arguments, name, None) for name in ("tracing", "ip_family"))
+        if any(option is not None for option in (*size, tracing, ip_family)):
             ownstate.refuse_other_topology(root)
-        return clusters.settle_up(given, name, root, *size, *others, _chosen_version(arguments))
+        return clusters.settle_up(given, name, root, *size, tracing, ip_family, _chosen_version(arguments))
     if command.previews:
         return clusters.settle_up(given, name, root, None, None)
     return clusters.find(given, name, root)
