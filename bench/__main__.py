@@ -3,6 +3,7 @@
 `python -m bench real` compares etcdlite and our API with the real etcd and kube-apiserver.
 `python -m bench turns REVISION` compares etcdlite of the checkout with that of an older revision, or with
 `etcd`. `python -m bench apiturns REVISION` compares the API, and `podturns` scheduler and controllers.
+`python -m bench addons` compares a control plane with 300 CRDs, their operators and webhooks.
 `python -m bench calls [REVISION]` counts the function calls of a put and of a pod's creation.
 `python -m bench control [REVISION]` compares those two with the real ones.
 `python -m bench scale` grows a cluster to 5,000 nodes, and checks Kubernetes' objectives for latency.
@@ -25,7 +26,7 @@ import sys
 from collections.abc import Callable
 
 from bench import applications, calls, real, simulation
-from bench.api import apiturns, rates, testing
+from bench.api import addons, apiturns, rates, testing
 from bench.cluster import backup, costs, edits, page, soak, startup, starved, tenfold
 from bench.commands import compare as commands
 from bench.etcd import compare, turns
@@ -56,6 +57,7 @@ MEASUREMENTS: dict[str, Callable[[], object]] = {
 }
 WITH_ARGUMENTS = {
     "real": real.main,
+    "addons": addons.main,
     "scale": growth.main,
     "calls": calls.main,
     "turns": turns.main,

@@ -28,8 +28,17 @@ def descendants(pid: int) -> Iterator[int]:
 
 def pss(pid: int) -> int:
     """Proportional set size in bytes: each shared page is divided among its processes."""
+    return _memory(pid, "Pss")
+
+
+def anonymous_memory(pid: int) -> int:
+    """The resident bytes that are in no file, so that the kernel cannot just drop them."""
+    return _memory(pid, "Anonymous")
+
+
+def _memory(pid: int, line: str) -> int:
     with contextlib.suppress(OSError):
-        found = re.search(r"^Pss:\s+(\d+) kB", Path(f"/proc/{pid}/smaps_rollup").read_text(), re.M)
+        found = re.search(rf"^{line}:\s+(\d+) kB", Path(f"/proc/{pid}/smaps_rollup").read_text(), re.M)
         return int(found[1]) * 1024 if found else 0
     return 0
 
