@@ -61,6 +61,7 @@ class EngineConfig:
     snapshot_count: int = defaults.SNAPSHOT_COUNT  # entries between two compactions
     catch_up_entries: int = defaults.CATCH_UP_ENTRIES  # stay, so that a slow follower needs no snapshot
     log_bytes: int = 32 << 20  # limit of the log in memory; a larger one is compacted early, to half of this
+    least_log_bytes: int = 4 << 20  # above this, the limit is also the size of the state
     snapshot_log_bytes: int = 256 << 20  # the same while a follower needs the entries after its snapshot
     segment_bytes: int = defaults.SEGMENT_BYTES
     force_new: bool = False  # `--force-new-cluster`: be the only member, whatever the log says
@@ -374,7 +375,9 @@ class Engine:
         config = self.config
         log = self.node.raft.log
         too_long = log.applied - self._compacted_index >= config.snapshot_count + config.catch_up_entries
-        too_large = log.bytes > config.log_bytes
+        # Entries that are larger than the state would not help a follower more than a snapshot does.
+        limit = min(config.log_bytes, max(config.least_log_bytes, self.state_machine.size))
+        too_large = log.bytes > limit
         if not too_long and not too_large:
             return None
         durable_index = self.state_machine.durable_index
@@ -384,7 +387,7 @@ class Engine:
 
         wanted_index = Index(max(log.applied - config.catch_up_entries, log.base))
         if too_large:
-            wanted_index = log.compaction_index_to_fit(wanted_index, config.log_bytes // 2)
+            wanted_index = log.compaction_index_to_fit(wanted_index, limit // 2)
         # A crash takes the state machine back to its durable index. It then needs all later entries again.
         index = Index(min(wanted_index, log.applied, durable_index, log.base + _MOST_COMPACTED))
         term = log.term(index)

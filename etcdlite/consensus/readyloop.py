@@ -24,6 +24,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import NamedTuple
 
+from componentbase import linux
 from componentbase.tasks import spawn
 from etcdlite.consensus import failover, raftlog
 from etcdlite.consensus.diskwriter import DiskWriter
@@ -262,6 +263,8 @@ class ReadyLoop:
             ensure_written()
             self._engine.complete_job(job)
             self.full_disk = None
+            if job.marker is not None:  # the log in memory has become shorter
+                linux.release_free_memory()
         except OutOfSpace as reason:
             spawn(self.tasks, self._retry_on_full_disk(job, reason), "wait for space")
         except Exception as reason:

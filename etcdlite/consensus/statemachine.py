@@ -46,6 +46,10 @@ class StateMachine(Protocol):
     def durable_index(self) -> int:
         """Everything up to here survives a crash. The log keeps all entries above it."""
 
+    @property
+    def size(self) -> int:
+        """The approximate bytes of a snapshot."""
+
     def apply(self, entries: Sequence[Entry]) -> Steps[None]:
         """Apply `entries`, which are contiguous and ordered. Raft goes on in each pause.
 

@@ -158,6 +158,11 @@ class EtcdStateMachine:
         """Index up to which the database on disk is complete."""
         return self.store.durable_index
 
+    @property
+    def size(self) -> int:
+        """The bytes in use in the database, at the last flush."""
+        return self._used_bytes
+
     def apply(self, entries: Sequence[Entry]) -> Steps[None]:
         """Apply committed entries in order. Entries that were applied before are skipped."""
         budget = Budget()

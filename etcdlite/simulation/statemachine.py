@@ -21,7 +21,7 @@ class SimMachine:
 
     def __init__(self, rng: random.Random, on_apply: Callable[[Entry], None]) -> None:
         self.history: list[tuple[int, int, bytes]] = []
-        self.durable_index = self.installed = 0
+        self.durable_index = self.installed = self.size = 0
         self._rng, self.on_apply = rng, on_apply
         self.pauses: Callable[[], int] = lambda: 0  # before the next entry is applied
         self.full = False  # the disk has no space for a whole state

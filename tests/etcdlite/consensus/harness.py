@@ -29,7 +29,7 @@ class ListMachine:
         self.applied_index = self.applied_term = 0
         self.data: list[bytes] = []
         self.waiting: dict[bytes, asyncio.Future[None]] = {}
-        self.installed = 0
+        self.installed = self.size = 0
         self.hold_durable: int | None = None
 
     @property

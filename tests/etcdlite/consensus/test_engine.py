@@ -97,6 +97,18 @@ def test_a_log_of_few_large_entries_is_shortened_too() -> None:
     assert again.node.raft.log.bytes == log.bytes
 
 
+def test_the_log_shrinks_with_the_state() -> None:
+    state_machine = ListMachine()
+    state_machine.size = 1_000_000
+    engine = lead(Engine(config(least_log_bytes=10_000), MemoryDisk(), state_machine))
+    engine.node.propose([b"x" * 1000] * 50)
+    settle(engine)
+    assert engine.node.raft.log.bytes > 50_000
+    state_machine.size = 0
+    settle(engine)
+    assert 0 < engine.node.raft.log.bytes <= 5_000
+
+
 def test_a_state_behind_the_log_is_refused() -> None:
     disk, state_machine = MemoryDisk(), ListMachine()
     write(lead(Engine(config(snapshot_count=5, catch_up_entries=0), disk, state_machine)), 20)
