@@ -111,6 +111,10 @@ class Informer[ObjectT: AnyObject = Object]:
     def add_index(self, name: str, func: IndexFunc[ObjectT]) -> None:
         self.store.add_index(name, func)
 
+    def set_trim(self, trim: Callable[[ObjectT], None]) -> None:
+        """Store only a part of each object, for all users of this informer (client-go's `SetTransform`)."""
+        self._reflector.trim = trim
+
     def add_handler(
         self,
         on_add: Callable[[ObjectT], None] = _ignore_change,

@@ -84,6 +84,7 @@ class Reflector[ObjectT: AnyObject = Object]:
         self.store: Store[ObjectT] = Store()
         self.resource_version = ""
         self.has_listed = asyncio.Event()
+        self.trim: Callable[[ObjectT], None] = lambda _obj: None  # removes in place what no reader needs
         self._client = client
         self.selection = selection
         self._on_change = on_change
@@ -158,6 +159,7 @@ class Reflector[ObjectT: AnyObject = Object]:
             # Items of a list lack these two, but those of a watch have them. Readers must see no difference.
             item.setdefault("apiVersion", gvr.api_version)
             item.setdefault("kind", gvr.kind)
+            self.trim(cast("ObjectT", item))
         for change in self.store.replace(cast("list[ObjectT]", items)):
             self._on_change(change)
         self.resource_version = version
@@ -217,6 +219,7 @@ class Reflector[ObjectT: AnyObject = Object]:
         obj = cast("ObjectT", event.object)
         match event.type:
             case "ADDED" | "MODIFIED":
+                self.trim(obj)
                 replaced = self.store.put(obj)
                 if replaced is not None and objects.uid(replaced) != objects.uid(obj):
                     self._on_change(Change(old=replaced, new=None))

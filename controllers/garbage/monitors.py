@@ -48,6 +48,13 @@ def _served_versions(crd: Object) -> set[str]:
     return {version["name"] for version in crd["spec"]["versions"] if version["served"]}
 
 
+def _drop_schemas(crd: Object) -> None:
+    """They are most of a CRD, and `kubectl apply` keeps another copy in an annotation."""
+    crd["metadata"].pop("annotations", None)
+    for version in crd["spec"]["versions"]:
+        version.pop("schema", None)
+
+
 class Monitors:
     """Writes each change to the graph, and hands the resulting work to `enqueue`."""
 
@@ -112,6 +119,8 @@ class Monitors:
 
     def _start(self, gvr: GVR) -> None:
         informer: Informer = self._informers.informer(gvr)
+        if gvr == CUSTOMRESOURCEDEFINITIONS:
+            informer.set_trim(_drop_schemas)
         handler = informer.add_handler(
             on_add=partial(self._on_change, gvr),
             on_update=lambda _old, new: self._on_change(gvr, new),
