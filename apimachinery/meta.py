@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import lru_cache
 from random import Random
 from typing import Any
 
 from apimachinery import field, objects
 from apimachinery.errors import Cause
+from apimachinery.memo import remembered
 from apimachinery.scheme import Kind
 
 NAME_LIMIT = 253
@@ -111,7 +111,7 @@ def path_segment(value: str) -> list[str]:
     return [f"may not contain '{mark}'" for mark in ("/", "%") if mark in value]
 
 
-@lru_cache(4096)
+@remembered(4096)
 def qualified_name(value: str) -> Sequence[str]:
     """The faults of `[dns-subdomain/]name`, the format of label keys, annotation keys,
     finalizers and resource names.
@@ -137,7 +137,7 @@ def qualified_name(value: str) -> Sequence[str]:
     return tuple(found)
 
 
-@lru_cache(4096)
+@remembered(4096)
 def label_value(value: str) -> Sequence[str]:
     found = [] if len(value) <= LABEL_LIMIT else [_too_long(LABEL_LIMIT, "bytes")]
     if not _match_label_value(value):

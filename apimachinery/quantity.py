@@ -12,7 +12,9 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from decimal import MAX_EMAX, ROUND_CEILING, ROUND_UP, Context, Decimal
-from functools import lru_cache, total_ordering
+from functools import total_ordering
+
+from apimachinery.memo import remembered
 
 FORMAT_ERROR = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
 MAX_DIGITS = 1000  # before the decimal point
@@ -86,12 +88,12 @@ def canonical(text: str | int | float) -> str:
     return _canonical(text if isinstance(text, str) else repr(text))
 
 
-@lru_cache(8192)
+@remembered(8192)
 def _canonical(text: str) -> str:
     return str(_parse(text))
 
 
-@lru_cache(8192)
+@remembered(8192)
 def _parse(text: str) -> Quantity:
     found = _PATTERN.fullmatch(text)
     if found is None or not (found[2] or found[3]):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import gc
 import logging
 import ssl
 import sys
@@ -209,7 +210,7 @@ class Server:
     def _app(self, authenticator: Authenticates) -> App:
         values = self.values
         found = discovery.Discovery(self.scheme, reviews.EXTRAS, external_address(values))
-        openapi = OpenApi(self.scheme, found.group_versions, reviews.EXTRAS)
+        self.openapi = openapi = OpenApi(self.scheme, found.group_versions, reviews.EXTRAS)
         identity = ProxyIdentity(values.proxy_client_cert_file, values.proxy_client_key_file)
         self.aggregator = Aggregator(self.registry, self.scheme, found.group_versions(), identity)
         found.elsewhere = openapi.elsewhere = self.aggregator
@@ -293,8 +294,12 @@ class Server:
         )
 
     def _forget(self, revision: int) -> None:
-        """Remove old events from the caches, and give their memory back to the system."""
+        """Remove old events and documents from the caches, and give their memory back to the system."""
         self.cacher.forget_events_up_to(revision)
+        if self.custom_resources.has_withdrawn:
+            self.custom_resources.has_withdrawn = False
+            self.openapi.drop_outdated()
+            gc.collect()
         linux.release_free_memory()
 
     def _jobs(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:

@@ -7,11 +7,11 @@ API version. An applier has one entry for all versions.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import lru_cache
 from typing import Any, NamedTuple
 
 from apimachinery.managedfields import fieldset
 from apimachinery.managedfields.fieldset import FieldSet
+from apimachinery.memo import remembered
 
 APPLY, UPDATE = "Apply", "Update"
 FIELDS_TYPE = "FieldsV1"
@@ -159,7 +159,7 @@ def capped(owners: Owners, limit: int = MAX_UPDATERS) -> Owners:
     return out
 
 
-@lru_cache(1024)
+@remembered(1024)
 def name_from_agent(agent: str) -> str:
     """The default name of a manager: the User-Agent up to the first slash."""
     out = ""

@@ -200,8 +200,15 @@ def from_openapi(schema: Mapping[str, Any], preserves: bool = False) -> Type:
         return _openapi_map(schema, preserves)
     if sort == "string" and schema.get("format") not in (None, "", "byte"):
         return Leaf("any scalar")
-    shapes = {"string": "string", "integer": "numeric", "number": "numeric", "boolean": "boolean"}
-    return Leaf(shapes[sort]) if sort in shapes else DEDUCED
+    return _OPENAPI_LEAVES.get(sort or "", DEDUCED)
+
+
+_OPENAPI_LEAVES = {
+    "string": Leaf("string"),
+    "integer": Leaf("numeric"),
+    "number": Leaf("numeric"),
+    "boolean": Leaf("boolean"),
+}
 
 
 def _openapi_list(schema: Mapping[str, Any], preserves: bool) -> Type:

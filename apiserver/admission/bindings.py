@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import functools
 from collections.abc import Iterator
 from typing import NamedTuple
 
 import orjson
 
 from apimachinery import selectors
+from apimachinery.memo import remembered
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind
 from apimachinery.userfiles.shapes import Record
@@ -36,7 +36,7 @@ class Unconfigured(Exception):
     """The error for a policy or binding that cannot be applied. The text is the reason."""
 
 
-@functools.lru_cache(maxsize=256)
+@remembered(256)
 def _resources_of(policy: bytes) -> frozenset[str]:
     """The resources that the rules of a policy name, without their subresources."""
     rules = (orjson.loads(policy)["spec"].get("matchConstraints") or {}).get("resourceRules") or ()

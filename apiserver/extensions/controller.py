@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import hashlib
 import logging
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -26,6 +27,7 @@ from apiserver.extensions.serving import (
     GROUP,
     RESOURCE,
     CustomKind,
+    digest_of,
     kinds_of,
     schemas_of,
     storage_version,
@@ -56,11 +58,11 @@ MAX_CONVERTED = 64 << 20  # the maximum size of a converted list in bytes
 
 @dataclass(frozen=True, slots=True)
 class Installed:
-    """The kinds that one CRD serves. They depend only on the content of `signature`."""
+    """The kinds that one CRD serves. `signature` is from `digest_of`."""
 
     uid: str
     signature: bytes
-    shape: bytes  # the part of the CRD that affects how stored objects are read
+    shape: bytes  # a hash of the part of the CRD that affects how stored objects are read
     kinds: tuple[CustomKind, ...]
 
 
@@ -96,6 +98,7 @@ class CustomResources:
         self._queue_metrics = QueueMetrics("crdEstablishing", RealClock())
         self._wake = asyncio.Event()
         self._passed = asyncio.Condition()
+        self.has_withdrawn = False  # since the server last looked for garbage cycles, which kinds have
         self._seen_changes = 0  # a count, since revisions go back if etcd is restored
 
     async def run(self) -> None:
@@ -223,14 +226,13 @@ class CustomResources:
 
     async def _install(self, crd: Object) -> None:
         name = crd["metadata"]["name"]
-        signature = orjson.dumps(
-            [crd["spec"], crd["status"].get("acceptedNames"), conditions.is_terminating(crd)]
-        )
+        signature = digest_of(crd)
         current = self._installed.get(name)
         if current is not None and current.signature == signature:
             return
         spec = crd["spec"]
-        shape = orjson.dumps([spec["versions"], spec.get("conversion"), spec["names"]["plural"], o.uid(crd)])
+        reading = [spec["versions"], spec.get("conversion"), spec["names"]["plural"], o.uid(crd)]
+        shape = hashlib.sha256(orjson.dumps(reading)).digest()
         keeps = current is not None and current.shape == shape
         kinds = tuple(kinds_of(crd, self._converter(crd)))
         caches = [] if keeps else await self._load(kinds)
@@ -278,6 +280,7 @@ class CustomResources:
 
     def _withdraw(self, installed: Installed, kept: set[str]) -> None:
         """Remove kinds from the scheme. The versions in `kept` keep their caches and watches."""
+        self.has_withdrawn = True
         for kind in installed.kinds:
             self._scheme.remove(kind)
             self._registry.ownership.forget(kind)

@@ -11,7 +11,15 @@ from typing import Any
 
 from apimachinery import field
 from apimachinery.errors import Cause
-from apiserver.extensions.structural import EMBEDDED, INT_OR_STRING, JUNCTORS, PRESERVE, RULES, Schema
+from apiserver.extensions.structural import (
+    EMBEDDED,
+    INT_OR_STRING,
+    JUNCTORS,
+    PRESERVE,
+    RULES,
+    Schema,
+    is_plain,
+)
 from componentbase.cel import regex
 
 ROOT, ITEM, FIELD = "at the root", "for specified array items", "for specified object fields"
@@ -44,6 +52,8 @@ def causes(schema: Schema, path: str) -> Iterator[Cause]:
 
 
 def _invariants(schema: Schema, path: str, level: str) -> Iterator[Cause]:
+    if level != ROOT and is_plain(schema):
+        return
     items, rest = schema.get("items"), schema.get("additionalProperties")
     if schema.get("type") == "array" and items is None:
         yield field.required(f"{path}.items", "must be specified")

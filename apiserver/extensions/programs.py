@@ -5,16 +5,15 @@ The results are cached, because checking a CRD and serving its versions need the
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Mapping
-from dataclasses import dataclass, field
-from functools import lru_cache
+from dataclasses import dataclass
 from typing import Any
 
 import orjson
 
+from apimachinery.memo import remembered
 from apiserver.extensions.declarations import Declared, declared
-from apiserver.extensions.structural import RULES, Schema
+from apiserver.extensions.structural import RULES, Schema, compact
 from componentbase.cel import types
 from componentbase.cel.runtime import Environment, Program, Unusable, environment_of
 from componentbase.cel.types import Type
@@ -30,32 +29,23 @@ class Compiled:
     message: Program | Unusable | None
 
 
-@dataclass(frozen=True, slots=True)
-class _Written:
-    """A schema as a cache key. Only its digest is compared."""
-
-    digest: bytes
-    is_root: bool
-    schema: Schema = field(compare=False)
-
-
 def compiled(schema: Schema, *, is_root: bool) -> tuple[Declared | None, tuple[Compiled, ...]]:
     """The schema's declaration and its compiled rules, in order.
 
     The declaration is None if expressions cannot use the schema.
     """
-    text = orjson.dumps(schema, option=orjson.OPT_SORT_KEYS)
-    return _compiled(_Written(hashlib.sha256(text).digest(), is_root, schema))
+    return _compiled(orjson.dumps(compact(schema), option=orjson.OPT_SORT_KEYS), is_root)
 
 
-@lru_cache(KEPT)
-def _compiled(written: _Written) -> tuple[Declared | None, tuple[Compiled, ...]]:
-    known = declared(written.schema, is_root=written.is_root)
+@remembered(KEPT)
+def _compiled(text: bytes, is_root: bool) -> tuple[Declared | None, tuple[Compiled, ...]]:
+    schema = orjson.loads(text)
+    known = declared(schema, is_root=is_root)
     if known is None:
         return None, ()
     plain = environment_of({"self": known.type, "oldSelf": known.type})
     maybe = environment_of({"self": known.type, "oldSelf": types.optional(known.type)})  # KEP-4008
-    rules = written.schema[RULES]
+    rules = schema[RULES]
     return known, tuple(_rule(rule, maybe if rule.get("optionalOldSelf") else plain) for rule in rules)
 
 

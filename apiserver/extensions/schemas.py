@@ -19,6 +19,7 @@ from apiserver.extensions.structural import (
     RULES,
     TYPES,
     Schema,
+    is_plain,
 )
 
 _REFUSED = (
@@ -50,7 +51,7 @@ class _Within:
     place: rules.Place | None = None
 
     def below(self, schema: Schema) -> _Within:
-        return replace(self, is_root=False, place=self.place and self.place.below(schema))
+        return _Within(False, self.in_metadata, self.no_default, self.place and self.place.below(schema))
 
 
 def causes(schema: Schema, path: str, *, has_status: bool) -> Iterator[Cause]:
@@ -85,6 +86,8 @@ def root_causes(schema: Schema, path: str, *, has_status: bool) -> Iterator[Caus
 
 def _unreadable(schema: Schema) -> bool:
     """True if the schema has fields that no structural schema can have."""
+    if is_plain(schema):
+        return False
     if any(schema.get(name) for name in _REFUSED) or schema.get(PRESERVE) is False:
         return True
     return isinstance(schema.get("items"), list) or any(_unreadable(each) for _, each in _members(schema))
@@ -105,6 +108,8 @@ Found = tuple[list[Cause], list[Cause]]  # problems with schemas, and problems w
 
 
 def _checked(schema: Schema, path: str, within: _Within) -> Found:
+    if is_plain(schema):
+        return [], []
     wrong = [*_own(schema, path, within), *_extensions(schema, path)]
     expressions: list[Cause] = []
     for where, member, inner in _inner(schema, path, within):

@@ -7,8 +7,11 @@ stored version, and fields that the requested version does not have are removed.
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Callable, Iterator, Mapping
+from compression import zstd
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from typing import Any, ClassVar
 
 import orjson
@@ -47,11 +50,13 @@ _UNCHECKED = (
 
 @dataclass(frozen=True, slots=True)
 class CustomKind(Kind):
-    """A kind from a CustomResourceDefinition. `schema` is the structural schema of its version."""
+    """A kind from a CustomResourceDefinition. `schema` is the compact schema of its version."""
 
     is_custom: ClassVar[bool] = True
     schema: Schema = field(default_factory=dict)
     schemas: Mapping[str, Schema] = field(default_factory=dict)  # those of all versions, by apiVersion
+    described: bytes = b""  # the schema with its descriptions, as compressed JSON. Only OpenAPI needs it
+    digest: bytes = b""  # of the CRD, from `digest_of`
     served_verbs: tuple[str, ...] = ALL_VERBS  # those in discovery; all others are served as well
     deprecation: str = ""  # the warning for every request; "" if the version is not deprecated
 
@@ -68,9 +73,15 @@ def storage_version(crd: Object) -> str:
 
 
 def schemas_of(crd: Object) -> dict[str, Schema]:
-    """The schemas by apiVersion."""
-    spec = crd["spec"]
-    return {f"{spec['group']}/{version['name']}": schema_of(crd, version) for version in spec["versions"]}
+    """The compact schemas by apiVersion."""
+    group, versions = crd["spec"]["group"], crd["spec"]["versions"]
+    return {f"{group}/{each['name']}": structural.compact(schema_of(crd, each)) for each in versions}
+
+
+def digest_of(crd: Object) -> bytes:
+    """A hash of everything that the kinds of a CRD depend on."""
+    names, terminating = dig(crd, "status", "acceptedNames"), "deletionTimestamp" in crd["metadata"]
+    return hashlib.sha256(orjson.dumps([crd["spec"], names, terminating])).digest()
 
 
 def kinds_of(crd: Object, converter: Converter | None = None) -> list[CustomKind]:
@@ -80,9 +91,9 @@ def kinds_of(crd: Object, converter: Converter | None = None) -> list[CustomKind
     """
     spec = crd["spec"]
     served = [version for version in spec["versions"] if version.get("served")]
-    return [
-        _kind(crd, version, converter) for version in sorted(served, key=lambda v: version_order(v["name"]))
-    ]
+    served.sort(key=lambda version: version_order(version["name"]))
+    schemas = schemas_of(crd)
+    return [_kind(crd, version, schemas, converter) for version in served]
 
 
 def schema_of(crd: Object, version: Object) -> Schema:
@@ -91,15 +102,17 @@ def schema_of(crd: Object, version: Object) -> Schema:
     return structural.without_pruning(schema) if crd["spec"].get("preserveUnknownFields") else schema
 
 
-def _kind(crd: Object, version: Object, converter: Converter | None) -> CustomKind:
+def _kind(
+    crd: Object, version: Object, schemas: Mapping[str, Schema], converter: Converter | None
+) -> CustomKind:
     spec, names = crd["spec"], (crd.get("status") or {}).get("acceptedNames") or crd["spec"]["names"]
     subresources = version.get("subresources") or {}
-    schema, scale = schema_of(crd, version), _scale(subresources.get("scale"))
     selectable = tuple(item["jsonPath"] for item in version.get("selectableFields") or ())
     terminating = "deletionTimestamp" in crd["metadata"]
     api_version, stored = f"{spec['group']}/{version['name']}", storage_version(crd)
+    schema, scale = schemas[api_version], _scale(subresources.get("scale"))
     strategy = _strategy(schema, selectable, scale, has_status="status" in subresources)
-    strategy = replace(strategy, after_read=objectmeta.coercer(schemas_of(crd)))
+    strategy = replace(strategy, after_read=objectmeta.coercer(schemas))
     return CustomKind(
         group=spec["group"],
         version=version["name"],
@@ -117,11 +130,13 @@ def _kind(crd: Object, version: Object, converter: Converter | None) -> CustomKi
         strategy=replace(strategy, prepare_create=_refuser(crd)) if terminating else strategy,
         scale=scale,
         scales=_scales_of(spec),
-        to_storage=_writer(stored, None if stored == api_version else schemas_of(crd)[stored]),
-        from_storage=_reader(api_version, None if converter else schemas_of(crd), schema),
+        to_storage=_writer(stored, None if stored == api_version else schemas[stored]),
+        from_storage=_reader(api_version, None if converter else schemas, schema),
         converter=converter,
         schema=schema,
-        schemas=schemas_of(crd),
+        schemas=schemas,
+        described=zstd.compress(orjson.dumps(schema_of(crd, version))),
+        digest=digest_of(crd),
         stored_version=stored,
         deprecation=_deprecation(spec, version),
     )
@@ -201,11 +216,15 @@ def _scale(given: Mapping[str, Any] | None) -> Scale | None:
 # -- the strategy -------------------------------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class _Validator:
     schema: Schema
-    rules: cel.Rules
     scale: Scale | None
+
+    @cached_property
+    def rules(self) -> cel.Rules:
+        """They are compiled for the first write, because most kinds of an add-on never have an object."""
+        return cel.compile_rules(self.schema)
 
     def validate(self, obj: Object, old: Any = structural.MISSING) -> list[Cause]:
         causes = list(validation.validate(obj, self.schema, "", old))
@@ -250,7 +269,7 @@ def _finalizer_warnings(obj: Object, old: Object | None) -> Iterator[str]:
 def _strategy(
     schema: Schema, selectable: tuple[str, ...], scale: Scale | None, *, has_status: bool
 ) -> Strategy:
-    validator = _Validator(schema, cel.compile_rules(schema), scale)
+    validator = _Validator(schema, scale)
     paths = {path.lstrip("."): simple_path(path) for path in selectable}
 
     def prepare_create(obj: Object) -> None:
@@ -377,7 +396,7 @@ def openapi_schemas(kind: CustomKind) -> dict[str, Any]:
     """The OpenAPI schemas of a kind and of its list."""
     name = crd_name(kind)
     gvk = {"group": kind.group, "version": kind.version}
-    own = dict(kind.schema)
+    own = orjson.loads(zstd.decompress(kind.described))
     own["properties"] = {
         **_envelope(OBJECT_META),
         **{

@@ -9,7 +9,10 @@ import copy
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+import orjson
+
 from apimachinery.errors import StatusError
+from apimachinery.memo import remembered
 from apimachinery.objects import Object
 from apimachinery.schema.decode import META, decode
 
@@ -22,6 +25,7 @@ RULES = "x-kubernetes-validations"
 ENVELOPE = ("apiVersion", "kind", "metadata")
 TYPES = ("array", "boolean", "integer", "number", "object", "string")
 LIST_TYPES, MAP_TYPES = ("atomic", "set", "map"), ("atomic", "granular")
+_PLAIN, _SCALARS = frozenset(("type", "format", "description")), ("boolean", "integer", "number", "string")
 JUNCTORS = ("allOf", "anyOf", "oneOf")
 MISSING: Any = object()
 """Stands for the old value where there is none. None cannot, since a stored value may be null."""
@@ -31,6 +35,29 @@ def schema_of_field(schema: Schema, name: str) -> Schema | None:
     """The schema of an object's field or of a map's value; None if there is none."""
     member = (schema.get("properties") or {}).get(name, schema.get("additionalProperties"))
     return member if isinstance(member, dict) else None
+
+
+def is_plain(schema: Schema) -> bool:
+    """True for the schema of a scalar without restrictions. Most are like that, and none can have a fault."""
+    return schema.keys() <= _PLAIN and schema.get("type") in _SCALARS
+
+
+def compact(schema: Schema) -> Schema:
+    """A copy that needs a fraction of the memory: it has no descriptions, and equal leaves are one object."""
+    copied = {name: value for name, value in schema.items() if name != "description"}
+    if properties := schema.get("properties"):
+        copied["properties"] = {name: compact(member) for name, member in properties.items()}
+    for name in ("items", "additionalProperties"):
+        if isinstance(schema.get(name), dict):
+            copied[name] = compact(schema[name])
+    has_fields = properties or "properties" in (copied.get("items") or ())
+    return copied if has_fields else _shared(orjson.dumps(copied))
+
+
+@remembered(1024)
+def _shared(text: bytes) -> Schema:
+    schema: Schema = orjson.loads(text)
+    return schema
 
 
 # -- pruning ------------------------------------------------------------------------------------------------

@@ -18,10 +18,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import lru_cache, partial
+from functools import partial
 from typing import Any, NamedTuple
 
 from apimachinery import codec, errors
+from apimachinery.memo import remembered
 from apimachinery.objects import Object
 from apiserver.request import protobuf
 from apiserver.request.message import JSON, Request
@@ -59,7 +60,7 @@ class _Choice(NamedTuple):
     parameters: dict[str, str]
 
 
-@lru_cache(256)  # clients repeat a few headers
+@remembered(256)  # clients repeat a few headers
 def choose_media_type(
     header: str,
     *,

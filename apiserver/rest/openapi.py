@@ -4,7 +4,8 @@ kubectl checks in v3 whether PATCH and POST of a kind support `fieldValidation`;
 to the server. Up to 1.26 it checks in v2 whether PATCH supports `dryRun`.
 
 Documents are made in a thread, of parts that are kept as long as their kinds are served. So a changed
-CRD renews only its own parts, and other requests go on meanwhile.
+CRD renews only its own parts, and other requests go on meanwhile. The v3 document of a group of CRDs is made
+only when a client asks for it, so its hash is computed from those CRDs.
 """
 
 from __future__ import annotations
@@ -33,6 +34,7 @@ Document = tuple[bytes, str]
 SCALE = "io.k8s.api.autoscaling.v1.Scale"
 EVICTION, TOKEN_REQUEST = "io.k8s.api.policy.v1.Eviction", "io.k8s.api.authentication.v1.TokenRequest"
 """The types of subresources that belong to other groups."""
+REFERENCE = ("apiextensions.k8s.io", "v1")
 INFO = {"title": "Kubernetes", "version": GIT_VERSION}
 
 
@@ -51,6 +53,13 @@ class _Cache[T]:
     def retain(self, keys: Iterable[Hashable]) -> None:
         """Drop all other results."""
         self._results = {key: found for key in keys if (found := self._results.get(key))}
+
+    def drop_outdated(self, served: Iterable[Kind]) -> None:
+        """Drop the results that were made from other kinds."""
+        current = set(map(id, served))
+        for key, (sources, _) in list(self._results.items()):
+            if any(isinstance(each, Kind) and id(each) not in current for each in sources):
+                self._results.pop(key, None)
 
 
 class _Part:
@@ -98,7 +107,7 @@ class OpenApi:
 
     async def index(self) -> bytes:
         paths = {}
-        for item, (_, digest) in (await self._documents(self._group_versions())).items():
+        for item, digest in (await self._digests(self._group_versions())).items():
             path = f"apis/{item[0]}/{item[1]}" if item[0] else f"api/{item[1]}"
             paths[path] = {"serverRelativeURL": f"/openapi/v3/{path}?hash={digest}"}
         for item, known in self.elsewhere.versions().items():
@@ -110,7 +119,16 @@ class OpenApi:
         """The document of `apis/<group>/<version>` (or `api/v1`); None if it is not served."""
         parts = path.strip("/").split("/")
         item = (parts[1], parts[2]) if len(parts) == 3 else ("", parts[-1])
-        return (await self._documents([item]))[item] if item in self._group_versions() else None
+        if item not in self._group_versions():
+            return None
+        digest = (await self._digests([item]))[item]
+        body, _ = (await self._documents([item]))[item]
+        return body, digest
+
+    def drop_outdated(self) -> None:
+        """Free the documents of deleted and changed CRDs, which would otherwise wait for the next request."""
+        for cache in (self._v3, self._v2):
+            cache.drop_outdated(self._scheme)
 
     async def v2(self, *, protobuf: bool) -> Document:
         """The v2 document with all paths and definitions."""
@@ -121,6 +139,19 @@ class OpenApi:
     async def _build_in_thread[T](self, make: Callable[[], T]) -> T:
         async with self._making:
             return await asyncio.to_thread(make)
+
+    async def _digests(self, wanted: Iterable[GroupVersion]) -> dict[GroupVersion, str]:
+        """The hashes of v3 documents. A built-in one stands for the code that makes those of CRDs."""
+        wanted = list(wanted)
+        made = await self._documents([REFERENCE, *(item for item in wanted if item in self._builtin)])
+
+        def digest(item: GroupVersion) -> str:
+            if item in made:
+                return made[item][1]
+            crds = (kind.digest for kind in self._scheme.kinds_of(*item) if isinstance(kind, CustomKind))
+            return etag_of(b"".join((made[REFERENCE][1].encode(), item[1].encode(), *crds)))
+
+        return {item: digest(item) for item in wanted}
 
     async def _documents(self, wanted: Iterable[GroupVersion]) -> dict[GroupVersion, Document]:
         served, kinds = [*self._group_versions()], {item: self._scheme.kinds_of(*item) for item in wanted}

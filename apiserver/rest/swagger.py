@@ -9,12 +9,12 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from functools import lru_cache
 from typing import Any
 
 import orjson
 
 from apimachinery import yamldoc
+from apimachinery.memo import remembered
 from apimachinery.protobuf import wire
 
 Schema = dict[str, Any]
@@ -222,7 +222,7 @@ def _any(value: Any) -> bytes:
     return _text(2, _to_yaml(orjson.dumps(value)))
 
 
-@lru_cache(1024)
+@remembered(1024)
 def _to_yaml(json: bytes) -> str:
     """To write YAML is slow, and most values occur many times."""
     if not json.startswith((b"[", b"{")):

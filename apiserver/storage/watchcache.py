@@ -31,6 +31,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from itertools import accumulate
 from typing import Any
 
 import orjson
@@ -41,6 +42,8 @@ from componentbase.orderedset import OrderedSet
 
 LOG_CAPACITY = 4096
 """The number of events that a busy log keeps at least. It holds at most twice as many."""
+LOG_BYTES, LOG_LEAST = 24 << 20, 100
+"""The same for the replaced objects in those events. This limit never removes the last `LOG_LEAST` events."""
 NODE = "spec.nodeName"
 """The one indexed field. Every kubelet lists its own pods, and that must not scan all the others."""
 NO_LABELS: Mapping[str, str] = {}
@@ -90,6 +93,11 @@ class Event:
         # Encodings that took work, by event type and format. All watchers share them (rest/frames.py).
         self.frames: dict[tuple[str, str], bytes] = {}
 
+    @property
+    def size(self) -> int:
+        """The bytes that the log keeps for this event. The new state is in the entries or a later event."""
+        return len(self.previous.rest) if self.previous is not None else 0
+
     def type_for(self, accepts: Filter | None) -> str:
         """ADDED, MODIFIED or DELETED for a watcher with this filter; "" if it does not get the event.
 
@@ -133,6 +141,7 @@ class ResourceCache:
         self._capacity = capacity
         self._keys_by_node: dict[str, set[str]] = {}
         self._log: list[Event] = []
+        self._log_bytes = 0
         self._first_position = 0  # that of `_log[0]`
         self._listeners: OrderedSet[Callable[[], None]] = OrderedSet()
 
@@ -147,6 +156,7 @@ class ResourceCache:
         # Nobody knows which events lead from the old entries to the new ones, so the history starts here.
         self._first_position += len(self._log)
         self._log = []
+        self._log_bytes = 0
         self.floor = revision
         self.latest = revision
         self.generation += 1
@@ -169,11 +179,15 @@ class ResourceCache:
             previous.row = None
         event = Event(revision, entry, previous)
         self._log.append(event)
+        self._log_bytes += event.size
         self.latest = revision
         self.changes += 1
         # Removing from the front of a list moves all the rest. So we do it seldom, for many events at once.
         if len(self._log) > 2 * self._capacity:
             self._forget_oldest_events(len(self._log) - self._capacity)
+        if self._log_bytes > 2 * LOG_BYTES and len(self._log) > LOG_LEAST:
+            sizes = list(accumulate(each.size for each in self._log[:-LOG_LEAST]))
+            self._forget_oldest_events(max(1, bisect_right(sizes, self._log_bytes - LOG_BYTES)))
         self._notify_listeners()
         return event
 
@@ -195,6 +209,7 @@ class ResourceCache:
     def _forget_oldest_events(self, count: int) -> None:
         # A client that has seen the last forgotten event needs only later ones, so it may still resume.
         self.floor = self._log[count - 1].revision
+        self._log_bytes -= sum(event.size for event in self._log[:count])
         del self._log[:count]
         self._first_position += count
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from functools import lru_cache
 from typing import Any
 
 from apimachinery.api import Device, DeviceAttribute
+from apimachinery.memo import remembered
 from componentbase.cel.kubernetes import QUANTITY
 from componentbase.cel.runtime import Failed, Program, Unusable, environment_of
 from componentbase.cel.types import BOOL, DYN, STRING, Type, map_of
@@ -29,7 +29,7 @@ _DEVICE = Type(
 )
 
 
-@lru_cache(1024)
+@remembered(1024)
 def _compile(text: str) -> Program:
     return Program(text, replace(environment_of({"device": _DEVICE}), binds=True))
 
@@ -81,7 +81,7 @@ def _attribute_value(attribute: DeviceAttribute) -> Any:
     return next(iter(attribute.values()))
 
 
-@lru_cache(1024)
+@remembered(1024)
 def _convert(function: str, text: str) -> Any:
     """The value that an expression gets from `quantity(text)` or `semver(text)`."""
     value, _ = Program(f"{function}(text)", environment_of({"text": STRING})).run({"text": text})

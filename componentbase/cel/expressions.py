@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import lru_cache
 from typing import Any
 
 from apimachinery import field, meta
 from apimachinery.errors import Cause
+from apimachinery.memo import remembered
 from componentbase.cel import libraries, literals, types
 from componentbase.cel.runtime import Environment, Program, Unusable, environment_of
 from componentbase.cel.types import BOOL, DYN, INT, STRING, TIMESTAMP, Type, list_of, map_of
@@ -110,7 +110,7 @@ def typed_environment(obj: Type, params: Type | None, variables: Mapping[str, Ty
     return environment_of(names if params is None else {**names, "params": params})
 
 
-@lru_cache(COMPILED)
+@remembered(COMPILED)
 def compiled(text: str, scope: Scope) -> Program:
     """Compile an expression. Raises Unusable."""
     names = {name: kind for name, kind in _NAMES.items() if scope.authorizer or not name.startswith("auth")}

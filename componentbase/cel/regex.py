@@ -6,10 +6,11 @@ Errors have the same text as in Go's `regexp.Compile`. Texts are searched as UTF
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import lru_cache
 from typing import Any
 
 import re2
+
+from apimachinery.memo import remembered
 
 _OPTIONS = re2.Options()
 _OPTIONS.log_errors = False
@@ -28,7 +29,7 @@ class BadPattern(ValueError):
     """The pattern is invalid. The message gives the reason."""
 
 
-@lru_cache(4096)
+@remembered(4096)
 def compiled(pattern: str) -> Any:
     """Compile a pattern. The result has `search` and `finditer`, as in `re`. Raises BadPattern."""
     try:
@@ -44,7 +45,7 @@ def _reason(error: Exception) -> str:
     return f"error parsing regexp: {_WORDS.get(what, what)}" + (f": `{where}`" if where else "")
 
 
-@lru_cache(4096)
+@remembered(4096)
 def _searcher(pattern: str) -> Callable[[str], bool]:
     """A fast search that returns only true or false.
 
