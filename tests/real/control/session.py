@@ -48,9 +48,12 @@ class Session:
         return self.cache.views[self.namespace]
 
     def find(self, target: Target) -> list[Object]:
-        """The matching objects, by name. An object of no scenario needs its full name and namespace."""
+        """The matching objects, by name. An object of no scenario needs its namespace and name.
+
+        That name may end with a wildcard.
+        """
         found = list(self.view.objects[target.kind].values())
-        if "*" not in target.name:
+        if not target.name.startswith("*"):
             others = self.cache.views[""].objects[target.kind].values()
             found += [obj for obj in others if o.namespace(obj) == target.filters.get("namespace", "")]
         return sorted(filter(target.selects, found), key=o.name)

@@ -8,7 +8,7 @@
 .succeeded: &succeeded
   conditions.Running: {status: "False", reason: MigrationCompleted, message: Migration completed}
   conditions.Succeeded: {status: "True", reason: StorageVersionMigrationSucceeded, message: Migration completed}
-  status.resourceVersion: "?*"
+  status.resourceVersion: "*"
 .new-version: &new-version
 - patch CustomResourceDefinition/widgets.$ns.example.com:
     spec.versions: [{<<: *v1, storage: false}, {<<: *v1, name: v2}]
