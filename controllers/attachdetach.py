@@ -268,10 +268,11 @@ class AttachDetachController(Controller):
             and not pods.is_finished(pod)
             and claim["name"] in claims_of(pod)
         ]
-        text = "Volume is already exclusively attached to one node and can't be attached to another"
+        text = "Volume is already exclusively attached to one node, "
+        text += "waiting on detach before it can be attached to another node"
         if users:
             text = f"Volume is already used by pod(s) {', '.join(sorted(users))}"
-        self._report(node, o.name(volume), f'Multi-Attach error for volume "{o.name(volume)}" {text}')
+        self._report(node, o.name(volume), f'Waiting for detach for volume "{o.name(volume)}" {text}')
 
     def _report(self, node: str, volume: str, message: str, *, good: bool = False) -> None:
         """Record an event on every pod of the node that uses the volume."""

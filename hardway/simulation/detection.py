@@ -21,7 +21,7 @@ _BY_LOG_MESSAGE = {
     "etcd compacted what the cache had not seen": Situation.CACHE_RELOAD,
     "Watch expired": Situation.EXPIRED_WATCH,
 }
-_BY_EVENT = {"Liveness probe failed": Situation.FAILED_LIVENESS, "Multi-Attach": Situation.MULTI_ATTACH}
+_BY_EVENT = {"Liveness probe failed": Situation.FAILED_LIVENESS, "Waiting for detach": Situation.MULTI_ATTACH}
 _BY_DELETER = {
     "scheduler": Situation.PREEMPTION,
     nodes.CONTROLLER: Situation.TAINT_EVICTION,

@@ -17,7 +17,7 @@ from kubeclient.resources import PODS, STATEFULSETS
 REVISION = "controller-revision-hash"
 NO_ROOM = re.compile("exceeded quota|Insufficient |Too many pods")
 EXCLUDED = re.compile(r"anti-affinity|free ports|topology spread constraints(?! \(missing)")
-VOLUME_IN_USE = re.compile("Multi-Attach|ReadWriteOncePod")
+VOLUME_IN_USE = re.compile("Waiting for detach|Multi-Attach|ReadWriteOncePod")
 # The pod spec fields that determine whether a new pod fits on the node where its predecessor runs.
 PLACEMENT = ("nodeSelector", "affinity", "topologySpreadConstraints")
 

@@ -30,7 +30,7 @@ NON_ROOT = "Container {} must not run as root"
 SETUP_ADVICE = (
     ("hostPath type check failed",
      "A hostPath is a path on the pod's node, not on your machine. Create it there, or correct its `type`."),
-    ("Multi-Attach",
+    ("Waiting for detach|Multi-Attach",
      "Only one node at a time can use a ReadWriteOnce volume. Give each pod its own claim, or keep the pods "
      "on one node."),
     (r"driver name (\S+) not found",

@@ -120,7 +120,7 @@ iscsi() {
     inside lun "echo raw-lun | dd of=/dev/raw conv=fsync" 2> /dev/null
     check "iSCSI: a raw volume is the target's disk" says raw-lun head -c 7 /var/tmp/lun2
     pod disk-1 worker-1 "$(uses disk)"
-    check "iSCSI: a second node has to wait" soon 30 says "Multi-Attach" events disk-1
+    check "iSCSI: a second node has to wait" soon 30 says "Waiting for detach" events disk-1
     check "iSCSI: pods terminate" gone disk-0 lun
     check "iSCSI: the disk moves to the other node" ready disk-1
     check "iSCSI: its files too" says kept inside disk-1 "cat /v/file"

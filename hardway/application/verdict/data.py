@@ -99,7 +99,7 @@ def shared_volume(workload: Object) -> Cause:
     for_helm_4 = " Helm 4 needs `--server-side=false` for that upgrade." if ref.kind == "Deployment" else ""
     text = (
         "The claim attaches to one worker, where a second pod can write to the same files. "
-        "On another worker, the second pod is stuck with a Multi-Attach error."
+        "On another worker, the second pod waits for ever for the volume to be detached."
     )
     if workloads.wanted_pods(workload) <= 1:
         change = f"Use the `Recreate` strategy, which stops the old pod first.{for_helm_4}"

@@ -17,7 +17,7 @@ from hardway.why.chain import Chain, Ref
 
 NO_ROOM = (by.FIT, by.PORTS, by.POD_AFFINITY, by.SPREAD, by.QUOTA, by.VOLUME_BINDING)
 FAILED_WEBHOOK = re.compile(r'failed calling webhook "([^"]+)"')
-IN_USE_ELSEWHERE = re.compile("Multi-Attach|ReadWriteOncePod")
+IN_USE_ELSEWHERE = re.compile("Waiting for detach|Multi-Attach|ReadWriteOncePod")
 NOT_ATTACHED = "to be attached"
 PINNED = re.compile("volume node affinity|PersistentVolume's node affinity")
 WHAT_STALLED = {

@@ -189,7 +189,7 @@ ATTACHMENT = make(
 )
 RESIZING, OWNED = condition(CLAIM, "FileSystemResizePending"), pod("p", SET)
 REJECTED, MARKED = status(finished(POD), message="Pod was rejected"), meta(POD, annotations={ADMITTED: ""})
-EVENT = make("Event", "e", message="Multi-Attach error")
+EVENT = make("Event", "e", message="Waiting for detach")
 
 
 @pytest.mark.parametrize(

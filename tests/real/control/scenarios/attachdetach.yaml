@@ -48,7 +48,8 @@ one-node-at-a-time:
 - *attached
 - always VolumeAttachment: "<=1"
 - create Pod/q: {claims: [c], node: $ns-b}
-- events Pod/q: ['Warning FailedAttachVolume: Multi-Attach error for volume "$ns-v" Volume is already used by pod(s) p']
+- events Pod/q: ['Warning FailedAttachVolume: * for volume "$ns-v" Volume is already used by pod(s) p']
+- {events Pod/q: ["Warning FailedAttachVolume: Waiting for detach for volume *"], since: 36}
 - delete Pod/p
 - expect VolumeAttachment: [{spec.nodeName: $ns-b}]
 
