@@ -8,7 +8,7 @@
 | add-ons without server-side apply | 0.1.0 | `addon_fields` | at the next `up` |
 | `handover.json`, format 1 | 0.7 | `handover` | never, because it is deleted when its moves are complete |
 | a host's `~/.docker` in `copies/` | up to 0.9 | `stopped_host` | when that host starts |
-| no record of the Kubernetes version | up to 0.10 | `kubernetes_version` | when its hosts start |
+| no record of the Kubernetes version | up to 0.10 | `UNRECORDED_VERSION` | when its hosts start |
 
 A file is converted in memory when it is read. So a command that only reads needs no lock and no permission to
 write, and `down` and `clean` work on a full disk and while old hosts are running. Only `stopped_host` moves
@@ -56,8 +56,9 @@ RELEASED: Mapping[str, tuple[str, ...]] = {
 # The certificate that identifies a host's role. A controller with static pods has both.
 ROLES = {"etcd-peer.pem": "controller", "kubelet.pem": "worker"}
 FIRST_MANAGER = "hardway"  # the field manager of add-ons that were created without server-side apply
-# The versions of Kubernetes that the first release, and all others up to 0.10, ran by default.
-FIRST_VERSION, UNRECORDED_VERSION = "v1.34.0", "v1.36.0"
+# The version of Kubernetes of a cluster or backup that names none. The first release reported 1.34, but it
+# also served MutatingAdmissionPolicies, which a cluster of that version would hide.
+UNRECORDED_VERSION = "v1.36.0"
 
 
 # -- a folder without a marker -----------------------------------------------------------------------------
@@ -162,19 +163,6 @@ def _certified_address(file: Path) -> str:
         if isinstance(extension.value, x509.SubjectAlternativeName):
             return str(extension.value.get_values_for_type(x509.IPAddress)[0])
     raise LookupError(f"{file} contains no IP address")
-
-
-# -- a folder without a Kubernetes version ------------------------------------------------------------------
-
-
-def kubernetes_version(root: Path, mark: str) -> str:
-    """Return the version that a cluster without a record has run, unless its topology names one.
-
-    `mark` is the name of the marker file. The first release had none, and no add-on manager either.
-    """
-    has_certificates = [(root / f"pki/{name}.pem").exists() for name in ("metrics-server", "addon-manager")]
-    is_first = has_certificates == [True, False] and not (root / mark).exists()
-    return FIRST_VERSION if is_first else UNRECORDED_VERSION
 
 
 # -- add-ons ------------------------------------------------------------------------------------------------

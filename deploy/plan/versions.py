@@ -23,7 +23,7 @@ def kept(root: Path) -> str:
     """Return the version that the cluster in a state folder keeps. Raises ValueError or OSError."""
     if not folder.has_cluster(root):
         return version.NEWEST
-    return folder.recorded_version(root) or migration.kubernetes_version(root, folder.MARK)
+    return folder.recorded_version(root) or migration.UNRECORDED_VERSION
 
 
 def resolved(topology: Topology, root: Path, chosen: str | None = None) -> Topology:

@@ -16,6 +16,7 @@ import pytest
 import yaml
 
 from componentbase.version import NEWEST, SOURCE_VERSION
+from deploy.migration import UNRECORDED_VERSION
 from deploy.system import debs, packages
 from tests.e2e.cluster import Cluster, eventually, run
 from tests.released import environments
@@ -211,7 +212,8 @@ def test_its_state_and_its_backup_open(release: Version, cluster: Cluster) -> No
     cluster.kubectl("rollout", "status", "deployment/kept", "--timeout=120s", timeout=150)
     inside(cluster, "echo written > /data/file")
     eventually("every API is served", lambda: "pods.metrics.k8s.io" in routes(cluster))
-    served, its_version = routes(cluster), versions(cluster)
+    served = routes(cluster)
+    its_version = {f"{UNRECORDED_VERSION}+hardway"} if release.commit == RELEASES[0] else versions(cluster)
     is_newest = release.commit == RELEASES[-1]  # the one cluster that every run starts
     if is_newest:
         cluster.kubectl("apply", "-f", "-", stdin=CLIENT)
