@@ -245,7 +245,7 @@ objects:
     weight: 2
     object: {spec: {driver: one, allNodes: true, pool: {name: one, resourceSliceCount: 1}, devices: [{name: one}]}}
   - {kind: resource.k8s.io/v1/DeviceTaintRule, object: {spec: {deviceSelector: {driver: one}, taint: {key: one, effect: NoSchedule}}}}
-  - {kind: storagemigration.k8s.io/v1/StorageVersionMigration, object: {spec: {resource: {resource: secrets}}}}
+  - {kind: storagemigration.k8s.io/v1/StorageVersionMigration, object: {spec: {resource: {group: one.invalid, resource: ones}}}}
   - kind: v1/Pod
     weight: 3
     object: {spec: {resources: {requests: {cpu: "1"}}, containers: [*container]}}
