@@ -56,10 +56,10 @@ DOCKER, SSH, TLS = (f"kubernetes.io/{name}" for name in ("dockerconfigjson", "ss
             made(SECRET, type="kubernetes.io/basic-auth"),
             ["data[password] Required", "data[username] Required"],
         ),
-        (made(LEVEL, spec={"type": ""}), ["spec.type NotSupported"]),
+        (made(LEVEL, spec={"type": ""}), ["spec.type Required"]),
         (
             made(LEVEL, spec={"type": "Limited", "limited": {}}),
-            ["spec.limited.limitResponse.type NotSupported"],
+            ["spec.limited.limitResponse.type Required"],
         ),
     ],
 )
