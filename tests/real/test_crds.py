@@ -47,5 +47,6 @@ def test_the_examples(servers: compare.Servers) -> None:
 
 
 def test_generated_schemas(servers: compare.Servers) -> None:
-    chosen = {seed: cases.generate(seed) for seed in sample(range(80), 12)}
+    seeds = [seed for seed in range(80) if not (servers.is_real_older and seed in KNOWN["newer seeds"])]
+    chosen = {seed: cases.generate(seed) for seed in sample(seeds, 12)}
     check(servers, chosen, {seed: known for seed, known in KNOWN["seeds"].items() if seed in chosen})

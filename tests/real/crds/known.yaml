@@ -22,3 +22,10 @@ seeds:
           <nil>: Invalid value: null: some validation rules were not checked because the object was invalid; correct the existing errors to complete validation',
         'FieldValueTypeInvalid spec.namespace.k2[0]: Invalid value: "null": spec.namespace.k2[0] in body must be of type integer: "null"', 'FieldValueTypeInvalid
           spec.namespace.k2[1]: Invalid value: "number": spec.namespace.k2[1] in body must be of type integer: "number"']
+# Only a real server of our own version can judge these seeds.
+newer seeds:
+  3: 1.37 finds the whole numbers of a set
+  4: 1.37 keeps the schema of an optional oldSelf
+  45: 1.37 keeps the owners that an update cannot compute
+  54: 1.37 keeps the owners that an update cannot compute
+  78: 1.37 keeps the schema of an optional oldSelf

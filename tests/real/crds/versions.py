@@ -1,7 +1,8 @@
 """The differences between the packaged real server (1.34) and the version that we follow.
 
 Each names the place in upstream's source. These rules sort the differences of any seed. For the seeds and
-examples of the tests, `known.yaml` has our exact responses.
+examples of the tests, `known.yaml` has our exact responses. No rule covers what 1.37 changed in sets,
+optional old values and failed updates of owners, so search new seeds beside a real server of that version.
 """
 
 from __future__ import annotations
