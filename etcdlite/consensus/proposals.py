@@ -29,6 +29,7 @@ from etcdlite.consensus.errors import ProposalDropped
 WAITING_BYTES: Final = 16 << 20  # held while there is no leader
 BATCH_BYTES: Final = 1 << 20  # proposed at once
 _MIN_PRUNE_LENGTH: Final = 1000
+_PRUNE_BYTES: Final = 1 << 20  # proposed between two prunings
 
 
 @dataclass(slots=True, eq=False)
@@ -48,6 +49,7 @@ class Proposals:
         self._waiting_bytes = 0
         self._in_flight: list[Proposal] = []  # settled ones stay until the next pruning
         self._prune_length = _MIN_PRUNE_LENGTH
+        self._unpruned_bytes = 0
         self._checked_term = 0  # the last one that `requeue_lost` has seen
 
     def add(self, proposal: Proposal) -> None:
@@ -74,14 +76,16 @@ class Proposals:
                 batch_bytes += len(proposal.data)
         del self.waiting[:taken_count]
         self._in_flight += batch
-        if len(self._in_flight) >= self._prune_length:
+        self._unpruned_bytes += batch_bytes
+        if len(self._in_flight) >= self._prune_length or self._unpruned_bytes >= _PRUNE_BYTES:
             self._prune_settled()
         return batch
 
     def _prune_settled(self) -> None:
-        """Drop the settled proposals. The list must double before the next scan, which keeps scans cheap."""
+        """Drop the settled proposals. Much must be added before the next scan, so scans are cheap."""
         self._in_flight = [proposal for proposal in self._in_flight if not proposal.settled()]
         self._prune_length = max(_MIN_PRUNE_LENGTH, 2 * len(self._in_flight))
+        self._unpruned_bytes = 0
 
     def requeue_unsent(self, payloads: Collection[bytes]) -> None:
         """Queue the proposals with these payloads again: they were refused, or never left this member."""

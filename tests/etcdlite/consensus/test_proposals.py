@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import threading
+import weakref
+
 import pytest
 
 from etcdlite.consensus import proposals as module
@@ -97,3 +100,14 @@ def test_what_is_settled_is_not_kept() -> None:
         book.take(1)
         book.done.add(b"%d" % number)
     assert len(book.proposals._in_flight) <= module._MIN_PRUNE_LENGTH
+
+
+def test_large_proposals_are_freed_soon_after_they_are_settled() -> None:
+    proposals, kept = Proposals(), weakref.WeakSet()
+    for _ in range(100):
+        done = threading.Event()
+        kept.add(done)
+        proposals.add(Proposal(bytes(300_000), done.is_set))
+        proposals.take_batch(1)
+        done.set()
+        assert len(kept) <= 5
