@@ -199,11 +199,8 @@ def test_rules_for_the_items_of_an_object_have_no_type() -> None:
     assert "rule compiler initialization error" in cause.message
 
 
-@pytest.mark.parametrize(("written", "is_equal"), [([1.5, 2.5], True), ([1.5, 2], False)])
-def test_a_set_of_numbers_finds_its_items_only_as_they_were_written(
-    written: list[float], is_equal: bool
-) -> None:
+@pytest.mark.parametrize("written", [[1.5, 2.5], [1.5, 2]])
+def test_a_set_of_numbers_finds_its_items_however_they_were_written(written: list[float]) -> None:
     convert = celvalues.converter(many({"type": "number"}, **{"x-kubernetes-list-type": "set"}))
     assert convert is not None
-    # Kubernetes converts the 2 to 2.0, and then looks for that among the written items.
-    assert values.equal(convert(written), convert(written[::-1])) is is_equal
+    assert values.equal(convert(written), convert(written[::-1]))

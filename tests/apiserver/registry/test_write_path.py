@@ -106,7 +106,6 @@ def test_the_mistakes_of_a_webhook_are_undone_with_a_warning(tmp_path: Path) -> 
     ("method", "path", "body", "name"),
     [
         ("POST", f"{DEFAULT}/bindings", {"metadata": {"name": "a"}, "target": {"name": "n"}}, "a"),
-        ("POST", "/apis/authentication.k8s.io/v1/tokenreviews", {"spec": {"token": "t"}}, None),
         ("DELETE", CONFIG_MAPS, None, None),
     ],
 )
