@@ -16,7 +16,7 @@ from apimachinery.objects import Object
 from apimachinery.scheme import Scheme
 from apiserver.admission import resourcequota
 from apiserver.admission.limitranger import ANNOTATION, LimitRanger
-from apiserver.admission.resourcequota import Counted, Insufficient, ResourceQuota, charge, parsed
+from apiserver.admission.resourcequota import Counted, Insufficient, Moment, ResourceQuota, charge, parsed
 from apiserver.kinds import SCHEME
 from tests.apiserver.admission.bench import admit, call, context, named, spec
 
@@ -118,7 +118,9 @@ def quota(name: str, used: str | None, **more: Any) -> Object:
 def test_when_a_count_replaces_the_record(recorded: str, count: Any, expected: str) -> None:
     counted = count and Counted(count[0], parsed({"pods": count[1]}), count[2])
     try:
-        found = charge(quota("pods", recorded), call("pods", pod()), counted, 0)["status"]["used"]["pods"]
+        found = charge(quota("pods", recorded), call("pods", pod()), counted, Moment(0))["status"]["used"][
+            "pods"
+        ]
     except Insufficient as error:
         found = "count again" if error.may_drift else "refuse"
     assert found == expected
@@ -127,7 +129,10 @@ def test_when_a_count_replaces_the_record(recorded: str, count: Any, expected: s
 def test_a_charge_leaves_other_resources_alone_even_above_their_limit() -> None:
     stored = quota("pods", "1")
     stored["spec"]["hard"]["secrets"], stored["status"]["used"]["secrets"] = "2", "3"
-    assert charge(stored, call("pods", pod()), None, 0)["status"]["used"] == {"pods": "2", "secrets": "3"}
+    assert charge(stored, call("pods", pod()), None, Moment(0))["status"]["used"] == {
+        "pods": "2",
+        "secrets": "3",
+    }
 
 
 def charged(stored: Object, made: Any, refusal: str, **cached: list[Object]) -> list[str]:
