@@ -113,6 +113,7 @@ def test_a_new_crd_renews_only_its_own_parts(monkeypatch: pytest.MonkeyPatch) ->
         await condition(api, body["metadata"]["name"], "Established")
         await api.ok("GET", f"/apis/{letter}.example.com/v1/{letter}s")
         assert f"{letter}.example.com" in (await api.call("GET", "/openapi/v3")).text
+        await api.ok("GET", f"/openapi/v3/apis/{letter}.example.com/v1")
         binary = await api.call("GET", "/openapi/v2", headers={"accept": swagger.PROTOBUF})
         assert f"com.example.{letter}.v1".encode() in binary.content
 
