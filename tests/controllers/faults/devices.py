@@ -70,7 +70,26 @@ async def evicted(api: Admin) -> bool:
     return o.is_terminating(pod) and o.condition_status(pod, "DisruptionTarget") == "True"
 
 
+async def taint_by_rule(api: Admin) -> None:
+    spec = {"deviceSelector": {"driver": RESULT["driver"]}, "taint": {"key": "hot", "effect": "NoExecute"}}
+    await api.create(r.DEVICETAINTRULES, {"metadata": {"name": "hot"}, "spec": spec})
+
+
+async def evicted_and_reported(api: Admin) -> bool:
+    rule = await api.get(r.DEVICETAINTRULES, "hot")
+    return await evicted(api) and o.condition_status(rule, "EvictionInProgress") == "False"
+
+
 STORIES = {
+    "device-taint-rules": Story(
+        [ResourceClaimController, DeviceTaintEvictionController],
+        [
+            Phase(pod_with_a_template, claimed),
+            Phase(allocate, reserved),
+            Phase(taint_by_rule, evicted_and_reported),
+        ],
+        play=bound,
+    ),
     "device-taints": Story(
         [ResourceClaimController, DeviceTaintEvictionController],
         [Phase(pod_with_a_template, claimed), Phase(allocate, reserved), Phase(taint, evicted)],
