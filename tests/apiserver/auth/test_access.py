@@ -444,12 +444,8 @@ PLACES = "spec.resourceAttributes"
     ("review", "namespace", "expected"),
     [
         ({"spec": {"resourceAttributes": RESOURCE}}, "", []),
-        ({"spec": {}}, "", [PLACES]),
-        (
-            {"spec": {"resourceAttributes": RESOURCE, "nonResourceAttributes": {}}},
-            "",
-            ["spec.nonResourceAttributes"],
-        ),
+        ({"spec": {}}, "", ["spec"]),
+        ({"spec": {"resourceAttributes": RESOURCE, "nonResourceAttributes": {}}}, "", ["spec"]),
         ({"spec": {"resourceAttributes": RESOURCE}, "metadata": {"name": "a"}}, "", ["metadata"]),
         (
             {"spec": {"resourceAttributes": RESOURCE}, "metadata": {"namespace": "a"}},

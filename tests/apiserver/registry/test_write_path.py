@@ -127,7 +127,8 @@ def named(name: str = "a", **fields: Any) -> Object:
 GENERAL_RULES: list[tuple[str, str, Object, int]] = [
     ("PATCH", f"{DEPLOYMENTS}/a/scale", {"spec": {"replicas": 3_000_000_000}}, 422),
     ("PUT", f"{DEPLOYMENTS}/a/scale", named(uid="earlier"), 409),
-    ("PUT", f"{DEPLOYMENTS}/a/scale", named(labels={"a b": ""}), 422),
+    ("PUT", f"{DEPLOYMENTS}/a/scale", named() | {"spec": {"replicas": -1}}, 422),
+    ("PUT", f"{DEPLOYMENTS}/a/scale", named(labels={"a b": ""}), 200),  # its metadata is not stored
     ("PUT", f"{DEFAULT}/finalize", named("default") | {"spec": {"finalizers": ["a b"]}}, 422),
     ("POST", f"{PODS}/a/eviction", named(namespace="other"), 400),
     ("POST", f"{DEFAULT}/serviceaccounts/default/token", named("other"), 422),
