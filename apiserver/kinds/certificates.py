@@ -201,8 +201,9 @@ def _of_type(request: Mapping[str, Any], kind: str) -> list[Object]:
 
 
 def _condition_cell(request: Object) -> str:
-    shown: list[str] = [name for name in DECISIONS if _of_type(request, name)]
-    shown = shown or ["Pending"]
+    shown = [next((name for name in ("Denied", "Approved") if _of_type(request, name)), "Pending")]
+    if _of_type(request, "Failed"):
+        shown.append("Failed")
     if status_of(request).get("certificate"):
         shown.append("Issued")
     return ",".join(shown)

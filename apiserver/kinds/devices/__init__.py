@@ -112,6 +112,7 @@ KINDS = (
             validate=slices.validate,
             revalidate=slices.revalidate,
             validate_update=slices.validate_update,
+            warnings=slices.warnings,
             stamp=slices.stamp_taints,
             fields=common.status_fields("spec.nodeName", "spec.driver", "spec.pool.name"),
         ),

@@ -46,7 +46,7 @@ def _counters(counters: Mapping[str, Counter], path: str) -> Iterator[Cause]:
         yield field.required(path)
     yield from parts.at_most(path, counters, MAX_COUNTERS)
     for name in counters:
-        yield from common.label(f"{path}[{name}]", name)
+        yield from common.label(path, name)
 
 
 def _request_policy(capacity: DeviceCapacity, path: str) -> Iterator[Cause]:

@@ -137,3 +137,10 @@ def _attribute(value: Mapping[str, Any], path: str) -> Iterator[Cause]:
     if "version" in given and not SEMVER_PATTERN.fullmatch(value["version"]):
         detail = "must be a string compatible with semver.org spec 2.0.0"
         yield field.invalid(f"{path}.version", value["version"], detail)
+
+
+def warnings(new: Object, _old: Object | None) -> Iterator[str]:
+    driver = spec_of(new).get("driver", "")
+    if driver != driver.lower():
+        detail = f"{field.quote(driver)} contains uppercase characters"
+        yield f"spec.driver: driver names should be lowercase; {detail}"

@@ -11,7 +11,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ed25519
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from tests.apiserver.kinds.helpers import accepted, kind_of, made, wrong, wrong_update
+from tests.apiserver.kinds.helpers import accepted, cells, kind_of, made, wrong, wrong_update
 
 KIND = kind_of("certificates.k8s.io", "certificatesigningrequests")
 NOW, BEFORE = "2026-01-01T00:00:00Z", "2025-01-01T00:00:00Z"
@@ -90,3 +90,11 @@ def test_conditions_get_their_times() -> None:
     KIND.strategy.stamp(new, old, NOW)
     times = [(item["lastUpdateTime"], item["lastTransitionTime"]) for item in new["status"]["conditions"]]
     assert times == [(NOW, BEFORE), (NOW, NOW)]
+
+
+@pytest.mark.parametrize(
+    ("types", "expected"), [(["Failed"], "Pending,Failed"), (["Failed", "Approved"], "Approved,Failed")]
+)
+def test_a_failure_follows_the_decision_in_the_table(types: list[str], expected: str) -> None:
+    signed = with_status(*({"type": each, "status": "True"} for each in types))
+    assert cells(KIND, signed)["Condition"] == expected

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import Object
-from tests.apiserver.kinds.helpers import kind_of, made
+from tests.apiserver.kinds.helpers import kind_of, made, warned
 from tests.apiserver.kinds.writes import refused
 
 COUNTERS = {"memory": {"value": "1"}}
@@ -47,7 +47,7 @@ def test_devices(device: Object, expected: str) -> None:
     [
         ({"name": "a", "counters": COUNTERS}, ""),
         ({}, "counters Required, name Required"),
-        ({"name": "a", "counters": {"A": {"value": "1"}}}, "counters[A] Invalid"),
+        ({"name": "a", "counters": {"A": {"value": "1"}}}, "counters Invalid"),
     ],
 )
 def test_counter_sets(counter_set: Object, expected: str) -> None:
@@ -103,3 +103,9 @@ def test_a_stored_capacity_stays_valid_until_it_changes() -> None:
 
     assert refused(with_value(8), with_value(8)) == ""
     assert "step Invalid" in refused(with_value(9), with_value(8))
+
+
+@pytest.mark.parametrize(("driver", "fields"), [("a", []), ("A", ["spec.driver"])])
+def test_a_driver_with_capitals_gets_a_warning(driver: str, fields: list[str]) -> None:
+    found = warned(kind_of("resource.k8s.io", "resourceslices"), resource_slice(driver=driver))
+    assert [text.partition(":")[0] for text in found] == fields

@@ -43,3 +43,5 @@ def play_examples(pair: Pair) -> None:
             pair.change(stories.transition(step, example.get("verb", "update")))
         if pair.in_step:
             pair.read_table()
+        if example.get("deleted"):
+            pair.delete()

@@ -3,6 +3,7 @@
 #   where, real, ours  patterns for the three lines that a difference prints
 #   input              a pattern that the object or one of its writes must contain
 #   example            an object and its transitions, as in objects.yaml, that show the difference
+#                      With `deleted`, the object is then deleted.
 #
 # The test fails if neither an example nor a row of the validation tables needs an entry.
 
@@ -15,10 +16,10 @@
   input: \[\]|<absent>
   example: {kind: v1/Pod, object: {spec: {resources: {claims: []}, containers: [{name: one, image: one}]}}}
 - why: Go counts a change although what it stores stays the same.
-  where: (EndpointSlice|NetworkPolicy|\w+WebhookConfiguration) metadata.generation
+  where: (EndpointSlice|NetworkPolicy|ResourceSlice|\w+WebhookConfiguration) metadata.generation
   real: \d+
   ours: \d+
-  input: (deprecatedTopology|caBundle|\[\]|<absent>).*$
+  input: (deprecatedTopology|caBundle|skipNodeOperations|partitionTypeAttribute|compatibilityGroups|derivedAttributes|nodeAllocatableResources|\[\]|<absent>).*$
   example: {kind: networking.k8s.io/v1/NetworkPolicy, transitions: [{spec.egress: []}]}
 - why: The zero time means that none is set, also where Go has a pointer to it.
   where: PersistentVolume status.lastPhaseTransitionTime
@@ -34,6 +35,15 @@
   real: 500 failed to (convert new|create typed patch) object.*
   ours: 400 .*
   example: {kind: v1/Node, verb: apply, transitions: [{status.capacity.cpu: many}]}
+- why: An apply need not fail on a stored item without its key, or on a repeated value inside an atomic list.
+  where: (ServiceAccount|EndpointSlice) code
+  real: 500 .*(omits all key fields|addresses. duplicate entries).*
+  ours: 200|422 .*
+  example:
+    kind: discovery.k8s.io/v1/EndpointSlice
+    object: {addressType: IPv4}
+    verb: apply
+    transitions: [{endpoints: [{addresses: [10.7.0.1, 10.7.0.1]}]}]
 - why: A strategic patch need not fail on a stored item without its merge key, or on a list in a map.
   where: \w+ code
   real: 500 .*(does not contain declared merge key|data type is not struct).*
@@ -64,6 +74,12 @@
     kind: v1/Service
     object: {spec: {type: ExternalName, externalName: one.invalid, internalTrafficPolicy: Local}}
     transitions: [{via: status}]
+- why: It leaves a namespace without finalizers terminating, and nothing removes it. We delete it at once.
+  where: Namespace (details|kind|spec|status|metadata\.\w+)
+  real: .+
+  ours: .+
+  input: finalize .*(<absent>|\[\])(.*\n)+delete$
+  example: {kind: v1/Namespace, transitions: [{via: finalize, spec.finalizers: null}], deleted: true}
 - why: It prints Go's struct. We print the selector, as in every other table.
   where: ValidatingAdmissionPolicyBinding column.ParamRef
   real: "&LabelSelector.*"
@@ -94,6 +110,11 @@
         devices:
           requests: [{name: one, exactly: {deviceClassName: one}}]
           constraints: [{distinctAttribute: one.invalid/index}]
+- why: We lack the gate DRAFractionalCapacityRange, so a range has whole numbers.
+  where: ResourceSlice code
+  real: 20[01]
+  ours: 422 (\S+\.validRange\.(min|max|step) Invalid(, )?)+
+  input: (min|max|step)\W+(\d+[mun]|\d*\.\d+)"
 - why: This annotation is deprecated, even if the field says the same.
   where: Pod warning
   real: none

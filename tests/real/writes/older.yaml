@@ -84,3 +84,44 @@
   real: 201|599 no response
   ours: 422 \S+\.validRange\.(min|max|step) Invalid
   input: (min|max|step)\W+18446744073709551616
+- why: A key of this map is no longer a part of the path.
+  where: ResourceSlice cause
+  real: \S+\.counters\[\w+\] Invalid
+  ours: \S+\.counters Invalid
+- why: Capitals in a driver's name now get a warning.
+  where: ResourceSlice warning
+  real: none
+  ours: spec.driver
+- why: The field is now reported as immutable.
+  where: Node cause
+  real: spec.providerID Forbidden
+  ours: spec.providerID Invalid
+- why: The cause now names the immutable field.
+  where: StatefulSet cause
+  real: spec Forbidden
+  ours: (spec\.\w+ Invalid(, )?)+
+- why: The cause now has the field's real path.
+  where: Pod cause
+  real: spec.securityContext.shareProcessNamespace Invalid
+  ours: spec.shareProcessNamespace Invalid
+- why: A missing type is now reported as missing.
+  where: PriorityLevelConfiguration cause
+  real: \S+\.type NotSupported
+  ours: \S+\.type Required
+- why: A container can now report a UID of 32 bits.
+  where: Pod code
+  real: 422 \S+\.user.linux.uid Invalid
+  ours: 200
+- why: A CSINode now has a status.
+  where: CSINode status
+  real: <absent>
+  ours: "{}"
+- why: The metadata of a Scale is no longer validated.
+  where: \w+ code
+  real: 422 (metadata\.\S+ \w+(, )?)+
+  ours: 200
+  input: scale .*metadata.*$
+  example:
+    kind: v1/ReplicationController
+    object: {spec: {template: {metadata: {labels: {app: one}}, spec: {containers: [{name: one, image: one}]}}}}
+    transitions: [{via: scale, metadata.labels: {a b: one}}]
