@@ -36,7 +36,7 @@ current-objects-are-not-written:
   - *widgets
   - create StorageVersionMigration/$ns-a: *migrate
   - create StorageVersionMigration/$ns-b: *migrate
-  - {expect StorageVersionMigration: {<<: *succeeded, count: 2}, within: 120}
+  - {expect StorageVersionMigration: {<<: *succeeded, count: 2}, within: 240}  # the real controller waits for a bookmark each time
   - keep Widget.$ns.example.com/old: {metadata.resourceVersion: $old}
 
 a-refused-patch-fails-the-migration:
