@@ -70,6 +70,12 @@ def test_only_the_selected_controllers_run(daemon: Daemon) -> None:
     assert [each["reason"] for each in daemon.api.all(r.EVENTS)] == ["ScalingReplicaSet"]
 
 
+@pytest.mark.parametrize(("version", "watches"), [("1.36", False), ("1.37", True)])
+def test_a_controller_needs_its_gate(version: str, watches: bool, daemon: Daemon) -> None:
+    daemon.run_for(2, "--controllers=svm,ttl", f"--emulated-version={version}")
+    assert any("storageversionmigrations" in each.path for each in daemon.api.sent) is watches
+
+
 def test_controllers_can_use_their_own_accounts(daemon: Daemon) -> None:
     put(daemon, r.JOBS, "job", spec=SELECTING)
     daemon.run_for(2, "--controllers=job", "--use-service-account-credentials=true")
