@@ -28,6 +28,8 @@ from tests.support import podpki
 from tests.support.podpki import HOUR, SIGNER
 from tests.support.polling import poll_async
 
+pytestmark = pytest.mark.medium
+
 Play = Callable[..., None]
 AUTHORITY = podpki.new_authority()
 CA, OTHER_CA = podpki.pem_of(AUTHORITY), podpki.pem_of(podpki.new_authority())
@@ -100,9 +102,8 @@ def files_with(root: Path, text: str) -> list[Path]:
 @pytest.mark.parametrize(
     ("key_type", "bits"),
     [
-        *(("ECDSAP256", 256), ("ECDSAP384", 384), ("ECDSAP521", 521), ("ED25519", None)),
-        pytest.param("RSA3072", 3072, marks=pytest.mark.medium),
-        pytest.param("RSA4096", 4096, marks=pytest.mark.medium),
+        *(("ECDSAP256", 256), ("ECDSAP384", 384), ("ECDSAP521", 521)),
+        *(("ED25519", None), ("RSA3072", 3072), ("RSA4096", 4096)),
     ],
 )
 def test_each_type_of_key_signs_its_request(key_type: str, bits: int | None) -> None:
@@ -198,9 +199,9 @@ def test_a_request_that_is_forbidden_or_deleted_is_made_again(play: Play) -> Non
         world.api.before = forbid
         volume = await add_pod(world, CERTIFICATE)
         await until_event(world, "FailedMount", "not today")
-        world.api.before = lambda method, path: None
+        watchers, world.api.before = world.api.watchers, lambda method, path: None
         request = await pending(world)
-        await asyncio.sleep(0.5)
+        await poll_async(lambda: world.api.watchers > watchers, 5)
         world.api.drop(PODCERTIFICATEREQUESTS, o.name(request), "default")
         await issue(world, volume)
 
