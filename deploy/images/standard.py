@@ -46,10 +46,10 @@ DNS_MODULES = (
     "clusterdns.coredns",
     "controllers.ingress.app",
     "controllers.localpath.app",
-    "controllers.podsigner.app",
     "hardway.webui.app",
 )
-DNS_LAZY_IMPORTS = ("pki.kubeconfig", "pki.selfsigned", "re2")
+# No pod of a new cluster loads these at its start. The signer is an optional add-on.
+DNS_LAZY_IMPORTS = ("controllers.podsigner.app", "pki.kubeconfig", "pki.selfsigned", "re2")
 BROWSER_LIBRARIES = f"{python.HOME}/browser"  # the add-on `40-webui` names this folder
 DNS_REPOSITORY = f"{ownimages.REGISTRY}/clusterdns"
 DAEMONS_REPOSITORY = f"{ownimages.REGISTRY}/daemons"
