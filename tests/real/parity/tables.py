@@ -43,7 +43,7 @@ Result = dict[str, str]
 SINCE_1_37 = re.compile(
     "(?<=PodReadyToStartContainers False) PodSandboxNotReady (no pod sandbox exists|pod sandbox is not ready)"
 )
-"""A difference in every pod without a running sandbox: the recorded kubelet gives no reason."""
+"""The outages are recorded from 1.34, which gives no reason why a pod has no running sandbox."""
 SHARED: tuple[Object, ...] = (
     {
         "kind": "ConfigMap",
@@ -84,8 +84,9 @@ class Scenario:
         return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
 
     def compared(self, result: Result) -> Result:
-        """The result without what depends on timing, and without `SINCE_1_37`."""
-        kept = {part: SINCE_1_37.sub("", text) for part, text in result.items()}
+        """The result without what depends on timing, and for an outage without `SINCE_1_37`."""
+        is_old = self.table.endswith("-down")
+        kept = {part: SINCE_1_37.sub("", text) if is_old else text for part, text in result.items()}
         for part, pattern in self.given.get("varies", {}).items():
             if re.fullmatch(pattern, kept.get(part, "")):
                 kept[part] = pattern

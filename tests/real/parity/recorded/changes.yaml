@@ -1,9 +1,10 @@
-# Recorded from kubelet v1.34.3 on containerd://1.6.20.
+# Recorded from kubelet v1.37.0-rc.1 on containerd://1.7.24.
 key-deleted:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 1 restarts; imageID containerID
+  c.last: terminated 1 Error
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}, {"mountPath": "/d", "name": "d"}]'
   c.log: |
     |old
@@ -11,7 +12,7 @@ key-deleted:
 optional-appears:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: late
@@ -19,14 +20,14 @@ optional-appears:
 optional-deleted:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: c:Created c:Pulled c:Started
 projected-changes:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -40,6 +41,7 @@ sandbox-killed:
   has: podIP hostIP startTime observedGeneration
   conditions: ContainersReady True; Initialized True; PodReadyToStartContainers True; PodScheduled True; Ready True
   i: terminated 0 Completed; 1 restarts; ready imageID containerID
+  i.last: terminated 0 Completed
   i.volumeMounts: '[{"mountPath": "/d", "name": "d"}]'
   c: running; 1 restarts; ready started imageID containerID
   c.last: terminated 143 Error
@@ -51,7 +53,7 @@ sandbox-killed:
 sandbox-killed-never:
   pod: Failed BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed
+  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed
   c: terminated 143 Error; 0 restarts; imageID containerID
   events: c:Created c:Killing c:Pulled c:Started
 sandbox-killed-one-done:
@@ -65,8 +67,9 @@ sandbox-killed-one-done:
 secret-deleted:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 1 restarts; imageID containerID
+  c.last: terminated 1 Error
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}, {"mountPath": "/d", "name": "d"}]'
   c.log: |
     |old
@@ -74,8 +77,9 @@ secret-deleted:
 service-appears:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 1 restarts; imageID containerID
+  c.last: terminated 1 Error
   c.volumeMounts: '[{"mountPath": "/d", "name": "d"}]'
   c.log: |
     81
@@ -83,16 +87,18 @@ service-appears:
 sub-path-changes:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 1 restarts; imageID containerID
+  c.last: terminated 1 Error
   c.volumeMounts: '[{"mountPath": "/d", "name": "d"}, {"mountPath": "/v", "name": "v"}, {"mountPath": "/file", "name": "v"}]'
   c.log: new
   events: c:Created c:Pulled c:Started
 variable-changes:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 1 restarts; imageID containerID
+  c.last: terminated 1 Error
   c.volumeMounts: '[{"mountPath": "/d", "name": "d"}]'
   c.log: |
     new|

@@ -1,8 +1,8 @@
-# Recorded from kubelet v1.34.3 on containerd://1.6.20.
+# Recorded from kubelet v1.37.0-rc.1 on containerd://1.7.24.
 combination-0:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v", "readOnly": true, "recursiveReadOnly": "Disabled"}]'
   c.log: |
@@ -16,7 +16,7 @@ combination-0:
 combination-1:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v", "readOnly": true, "recursiveReadOnly": "Disabled"}]'
   c.log: |
@@ -29,7 +29,7 @@ combination-1:
 combination-10:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -41,7 +41,7 @@ combination-10:
 combination-11:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -52,7 +52,7 @@ combination-11:
 combination-12:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -65,7 +65,7 @@ combination-12:
 combination-13:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v", "readOnly": true, "recursiveReadOnly": "Disabled"}]'
   c.log: |
@@ -79,7 +79,7 @@ combination-13:
 combination-14:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -92,7 +92,7 @@ combination-14:
 combination-15:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -105,7 +105,7 @@ combination-15:
 combination-2:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v", "readOnly": true, "recursiveReadOnly": "Disabled"}]'
   c.log: |
@@ -118,7 +118,7 @@ combination-2:
 combination-3:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -132,7 +132,7 @@ combination-3:
 combination-4:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -145,7 +145,7 @@ combination-4:
 combination-5:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -156,7 +156,7 @@ combination-5:
 combination-6:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -169,7 +169,7 @@ combination-6:
 combination-7:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -182,7 +182,7 @@ combination-7:
 combination-8:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v", "readOnly": true, "recursiveReadOnly": "Disabled"}]'
   c.log: |
@@ -195,7 +195,7 @@ combination-8:
 combination-9:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |

@@ -1,8 +1,8 @@
-# Recorded from kubelet v1.34.3 on containerd://1.6.20.
+# Recorded from kubelet v1.37.0-rc.1 on containerd://1.7.24.
 block-device:
   1 pod: Succeeded BestEffort
   1 has: podIP hostIP startTime observedGeneration
-  1 conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  1 conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   1 c: |-
     terminated 0 Completed block special file 7
     1048576
@@ -13,7 +13,7 @@ block-device:
 block-device-read-only:
   1 pod: Succeeded BestEffort
   1 has: podIP hostIP startTime observedGeneration
-  1 conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  1 conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   1 c: |-
     terminated 0 Completed block special file 7
     1048576

@@ -1,4 +1,4 @@
-# Recorded from kubelet v1.34.3 on containerd://1.6.20.
+# Recorded from kubelet v1.37.0-rc.1 on containerd://1.7.24.
 always-once:
   previous: |
     first
@@ -24,13 +24,13 @@ crash-loop:
 deadline:
   pod: Failed BestEffort DeadlineExceeded Pod was active on the node longer than the specified deadline
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed
+  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed
   c: terminated 143 Error; 0 restarts; imageID containerID
   events: c:Created c:Killing c:Pulled c:Started pod:DeadlineExceeded
 deadline-before-start:
   pod: Failed BestEffort DeadlineExceeded Pod was active on the node longer than the specified deadline
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed
+  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed
   c: 'waiting ErrImageNeverPull Container image "absent:1" is not present with pull policy of Never; 0 restarts; '
   events: c!:ErrImageNeverPull c!:Failed pod:DeadlineExceeded
 debug-container:
@@ -66,19 +66,19 @@ deleted-after-rejection:
 deleted-and-killed:
   1 pod: Failed BestEffort
   1 has: podIP hostIP startTime observedGeneration
-  1 conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed
+  1 conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed
   1 c: terminated 137 Error; 0 restarts; imageID containerID
   events: c:Created c:Killing c:Pulled c:Started
 deleted-and-obeys:
   1 pod: Succeeded BestEffort
   1 has: podIP hostIP startTime observedGeneration
-  1 conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  1 conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   1 c: terminated 0 Completed; 0 restarts; imageID containerID
   events: c:Created c:Killing c:Pulled c:Started
 deleted-before-sidecar-starts:
   1 pod: Failed BestEffort
   1 has: podIP hostIP startTime observedGeneration
-  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [side c]; Initialized False ContainersNotInitialized containers with incomplete status: [side]; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [side c]'
+  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [side c]; Initialized False ContainersNotInitialized containers with incomplete status: [side]; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False ContainersNotReady containers with unready status: [side c]'
   1 side: terminated 143 Error; 0 restarts; imageID containerID
   1 side.volumeMounts: '[{"mountPath": "/j", "name": "j"}]'
   1 c: 'waiting PodInitializing; 0 restarts; '
@@ -95,13 +95,14 @@ deleted-by-force:
 deleted-in-crash-loop:
   1 pod: Failed BestEffort
   1 has: podIP hostIP startTime observedGeneration
-  1 conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed
+  1 conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed
   1 c: terminated 1 Error; 2 restarts; imageID containerID
+  1 c.last: terminated 1 Error
   events: c!:BackOff c:Created c:Pulled c:Started
 deleted-in-init:
   1 pod: Failed BestEffort
   1 has: podIP hostIP startTime observedGeneration
-  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized False ContainersNotInitialized containers with incomplete status: [k]; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized False ContainersNotInitialized containers with incomplete status: [k]; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   1 i: terminated 0 Completed; 0 restarts; ready imageID containerID
   1 k: 'waiting PodInitializing; 0 restarts; '
   1 c: 'waiting PodInitializing; 0 restarts; '
@@ -114,13 +115,13 @@ deleted-in-post-start:
 deleted-in-pull-back-off:
   1 pod: Failed BestEffort
   1 has: podIP hostIP startTime observedGeneration
-  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   1 c: 'terminated 137 ContainerStatusUnknown The container could not be located when the pod was terminated; 0 restarts; '
   events: c!:Failed c:BackOff c:Pulling
 deleted-in-startup-probe:
   1 pod: Failed BestEffort
   1 has: podIP hostIP startTime observedGeneration
-  1 conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed
+  1 conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed
   1 c: terminated 143 Error; 0 restarts; imageID containerID
   1 c.volumeMounts: '[{"mountPath": "/j", "name": "j"}]'
   journal: |
@@ -134,7 +135,7 @@ deleted-twice:
 deleted-while-killed-by-probe:
   1 pod: Failed BestEffort
   1 has: podIP hostIP startTime observedGeneration
-  1 conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed
+  1 conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed
   1 c: terminated 5 Error; 0 restarts; imageID containerID
   1 c.volumeMounts: '[{"mountPath": "/j", "name": "j"}]'
   journal: |
@@ -143,32 +144,32 @@ deleted-while-killed-by-probe:
 deleted-with-debugger:
   1 pod: Failed BestEffort
   1 has: podIP hostIP startTime observedGeneration
-  1 conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed
+  1 conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed
   1 c: terminated 143 Error; 0 restarts; imageID containerID
   1 debug: terminated 143 Error; 0 restarts; imageID containerID
   events: c:Created c:Killing c:Pulled c:Started debug:Created debug:Killing debug:Pulled debug:Started
 deleted-without-image:
   1 pod: Failed BestEffort
   1 has: podIP hostIP startTime observedGeneration
-  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   1 c: 'terminated 137 ContainerStatusUnknown The container could not be located when the pod was terminated; 0 restarts; '
   events: c!:ErrImageNeverPull c!:Failed
 deleted-without-sandbox:
   1 pod: Failed BestEffort
   1 has: hostIP startTime observedGeneration
-  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   1 c: 'terminated 137 ContainerStatusUnknown The container could not be located when the pod was terminated; 0 restarts; '
   events: pod!:FailedCreatePodSandBox
 deleted-without-secret:
   1 pod: Failed BestEffort
   1 has: podIP hostIP startTime observedGeneration
-  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   1 c: 'terminated 137 ContainerStatusUnknown The container could not be located when the pod was terminated; 0 restarts; '
   events: c!:Failed c:Pulled
 deleted-without-volume:
   1 pod: Failed BestEffort
   1 has: hostIP startTime observedGeneration
-  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   1 c: 'terminated 137 ContainerStatusUnknown The container could not be located when the pod was terminated; 0 restarts; '
   1 c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: pod!:FailedMount
@@ -200,7 +201,7 @@ init-done:
 init-fails:
   pod: Failed BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: 'ContainersReady False PodFailed; Initialized False ContainersNotInitialized containers with incomplete status: [i k]; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed'
+  conditions: 'ContainersReady False PodFailed; Initialized False ContainersNotInitialized containers with incomplete status: [i k]; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed'
   i: terminated 2 Error; 0 restarts; imageID containerID
   k: 'waiting PodInitializing; 0 restarts; '
   c: 'waiting PodInitializing; 0 restarts; '
@@ -210,6 +211,7 @@ init-fails-once:
   has: podIP hostIP startTime observedGeneration
   conditions: ContainersReady True; Initialized True; PodReadyToStartContainers True; PodScheduled True; Ready True
   i: terminated 0 Completed; 1 restarts; ready imageID containerID
+  i.last: terminated 1 Error
   i.volumeMounts: '[{"mountPath": "/d", "name": "d"}]'
   c: running; 0 restarts; ready started imageID containerID
   c.volumeMounts: '[{"mountPath": "/d", "name": "d"}]'
@@ -217,7 +219,7 @@ init-fails-once:
 init-in-order:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   i: terminated 0 Completed; 0 restarts; ready imageID containerID
   i.volumeMounts: '[{"mountPath": "/d", "name": "d"}]'
   k: terminated 0 Completed; 0 restarts; ready imageID containerID
@@ -246,7 +248,7 @@ init-runs:
 init-second-fails:
   pod: Failed BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: 'ContainersReady False PodFailed; Initialized False ContainersNotInitialized containers with incomplete status: [k]; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed'
+  conditions: 'ContainersReady False PodFailed; Initialized False ContainersNotInitialized containers with incomplete status: [k]; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed'
   i: terminated 0 Completed; 0 restarts; ready imageID containerID
   k: terminated 2 Error; 0 restarts; imageID containerID
   c: 'waiting PodInitializing; 0 restarts; '
@@ -254,7 +256,7 @@ init-second-fails:
 liveness-never-restarts:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   events: c!:Unhealthy c:Created c:Killing c:Pulled c:Started
 liveness-on-failure:
@@ -286,14 +288,15 @@ no-grace-still-signals:
 on-failure-fine:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   events: c:Created c:Pulled c:Started
 on-failure-once:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 1 restarts; imageID containerID
+  c.last: terminated 1 Error
   c.volumeMounts: '[{"mountPath": "/d", "name": "d"}]'
   events: c:Created c:Pulled c:Started
 one-of-two-fails:
@@ -306,20 +309,21 @@ one-of-two-fails:
 own-policy-never:
   pod: Failed BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed
+  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed
   c: terminated 1 Error; 0 restarts; imageID containerID
   events: c:Created c:Pulled c:Started
 own-policy-on-failure:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 1 restarts; imageID containerID
+  c.last: terminated 1 Error
   c.volumeMounts: '[{"mountPath": "/d", "name": "d"}]'
   events: c:Created c:Pulled c:Started
 post-start:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     $(A) x
@@ -327,7 +331,7 @@ post-start:
 post-start-fails:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   events: c!:FailedPostStartHook c:Created c:Killing c:Pulled c:Started
 post-start-holds-the-next:
@@ -365,7 +369,7 @@ pre-stop-longer-than-grace:
 pre-stop-not-after-exit:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/j", "name": "j"}]'
   journal: ''
@@ -393,7 +397,7 @@ probe-grpc-closed:
   told: 'Liveness probe failed: timeout: failed to connect service "POD-IP:9000" within 1s: context deadline exceeded'
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   events: c:Created c:Killing c:Pulled c:Started
 probe-grpc-no-check:
@@ -484,20 +488,21 @@ probe-turns-unready:
 rule-does-not-match:
   pod: Failed BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed
+  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed
   c: terminated 1 Error; 0 restarts; imageID containerID
   events: c:Created c:Pulled c:Started
 rule-matches:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 1 restarts; imageID containerID
+  c.last: terminated 1 Error
   c.volumeMounts: '[{"mountPath": "/d", "name": "d"}]'
   events: c:Created c:Pulled c:Started
 sidecar-before-failing-init:
   pod: Failed BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: 'ContainersReady False PodFailed; Initialized False ContainersNotInitialized containers with incomplete status: [side i]; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed'
+  conditions: 'ContainersReady False PodFailed; Initialized False ContainersNotInitialized containers with incomplete status: [side i]; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed'
   side: terminated 143 Error; 0 restarts; imageID containerID
   i: terminated 1 Error; 0 restarts; imageID containerID
   c: 'waiting PodInitializing; 0 restarts; '
@@ -505,7 +510,7 @@ sidecar-before-failing-init:
 sidecar-ends-with-pod:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   side: terminated 143 Error; 0 restarts; imageID containerID
   c: terminated 0 Completed; 0 restarts; imageID containerID
   events: c:Created c:Pulled c:Started side:Created side:Killing side:Pulled side:Started
@@ -564,7 +569,7 @@ startup-holds-the-others:
 two-end:
   pod: Failed BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed
+  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed
   c: terminated 1 Error; 0 restarts; imageID containerID
   other: terminated 0 Completed; 0 restarts; imageID containerID
   events: c:Created c:Pulled c:Started other:Created other:Pulled other:Started

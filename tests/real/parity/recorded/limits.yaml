@@ -1,8 +1,8 @@
-# Recorded from kubelet v1.34.3 on containerd://1.6.20.
+# Recorded from kubelet v1.37.0-rc.1 on containerd://1.7.24.
 best-effort:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     2
@@ -14,7 +14,7 @@ best-effort:
 burstable:
   pod: Succeeded Burstable
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.resources: '{"limits": {"cpu": "500m"}, "requests": {"cpu": "20m", "memory": "10Mi"}}'
   c.allocatedResources: '{"cpu": "20m", "memory": "10Mi"}'
@@ -26,7 +26,7 @@ burstable:
 critical-pod:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     2
@@ -36,7 +36,7 @@ critical-pod:
 extended-fits:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.resources: '{"limits": {"example.org/extended-fits": "1"}, "requests": {"example.org/extended-fits": "1"}}'
   c.allocatedResources: '{"example.org/extended-fits": "1"}'
@@ -48,7 +48,7 @@ extended-too-many:
 guaranteed:
   pod: Succeeded Guaranteed
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.resources: '{"limits": {"cpu": "100m", "memory": "32Mi"}, "requests": {"cpu": "100m", "memory": "32Mi"}}'
   c.allocatedResources: '{"cpu": "100m", "memory": "32Mi"}'
@@ -60,7 +60,7 @@ guaranteed:
 out-of-memory:
   pod: Failed Burstable
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed
+  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed
   c: terminated 137 OOMKilled; 0 restarts; imageID containerID
   c.resources: '{"limits": {"memory": "16Mi"}, "requests": {"memory": "16Mi"}}'
   c.allocatedResources: '{"memory": "16Mi"}'
@@ -68,7 +68,7 @@ out-of-memory:
 overhead:
   pod: Succeeded Burstable
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.resources: '{"limits": {"cpu": "500m", "memory": "32Mi"}, "requests": {"cpu": "10m", "memory": "32Mi"}}'
   c.allocatedResources: '{"cpu": "10m", "memory": "32Mi"}'
@@ -82,7 +82,7 @@ overhead:
 pod-cgroup:
   pod: Succeeded Burstable
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   i: terminated 0 Completed; 0 restarts; ready imageID containerID
   i.resources: '{"limits": {"cpu": "700m", "memory": "20Mi"}, "requests": {"cpu": "40m", "memory": "20Mi"}}'
   i.allocatedResources: '{"cpu": "40m", "memory": "20Mi"}'
@@ -100,7 +100,7 @@ pod-cgroup:
 pod-level:
   pod: Succeeded Burstable
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     512
@@ -110,7 +110,7 @@ pod-level:
 pod-level-and-own:
   pod: Succeeded Burstable
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.resources: '{"limits": {"memory": "32Mi"}, "requests": {"cpu": "10m", "memory": "32Mi"}}'
   c.allocatedResources: '{"cpu": "10m", "memory": "32Mi"}'
@@ -122,7 +122,7 @@ pod-level-and-own:
 preempted-by-critical-pod:
   pod: Failed BestEffort Preempting Preempted in order to admit critical pod
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodFailed; DisruptionTarget True TerminationByKubelet Pod was preempted by Kubelet to accommodate a critical pod.; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed
+  conditions: ContainersReady False PodFailed; DisruptionTarget True TerminationByKubelet Pod was preempted by Kubelet to accommodate a critical pod.; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed
   c: terminated 143 Error; 0 restarts; imageID containerID
   c.resources: '{"limits": {"example.org/preempted-by-critical-pod": "1"}, "requests": {"example.org/preempted-by-critical-pod": "1"}}'
   c.allocatedResources: '{"example.org/preempted-by-critical-pod": "1"}'
@@ -139,7 +139,7 @@ resize-down:
     40000
     25165824
     end
-  events: c:Created c:Pulled c:Started pod:ResizeCompleted
+  events: c:Created c:Pulled c:Started pod:ResizeCompleted pod:ResizeStarted
 resize-sidecar:
   pod: Running Burstable
   has: podIP hostIP startTime observedGeneration
@@ -148,7 +148,7 @@ resize-sidecar:
   side.resources: '{"limits": {"cpu": "500m", "memory": "64Mi"}, "requests": {"cpu": "10m", "memory": "20Mi"}}'
   side.allocatedResources: '{"cpu": "10m", "memory": "20Mi"}'
   c: running; 0 restarts; ready started imageID containerID
-  events: c:Created c:Pulled c:Started pod:ResizeCompleted side:Created side:Pulled side:Started
+  events: c:Created c:Pulled c:Started pod:ResizeCompleted pod:ResizeStarted side:Created side:Pulled side:Started
 resize-up:
   pod: Running Burstable
   has: podIP hostIP startTime observedGeneration
@@ -161,7 +161,7 @@ resize-up:
     60000
     67108864
     end
-  events: c:Created c:Pulled c:Started pod:ResizeCompleted
+  events: c:Created c:Pulled c:Started pod:ResizeCompleted pod:ResizeStarted
 resize-with-restart:
   pod: Running Burstable
   has: podIP hostIP startTime observedGeneration
@@ -175,11 +175,11 @@ resize-with-restart:
     50000
     67108864
     end
-  events: c:Created c:Killing c:Pulled c:Started pod:ResizeCompleted
+  events: c:Created c:Killing c:Pulled c:Started pod:ResizeCompleted pod:ResizeStarted
 tiny-cpu:
   pod: Succeeded Burstable
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.resources: '{"requests": {"cpu": "1m"}}'
   c.allocatedResources: '{"cpu": "1m"}'
@@ -191,7 +191,7 @@ tiny-cpu:
 zero-limits:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.resources: '{"limits": {"cpu": "0", "memory": "0"}, "requests": {"cpu": "0", "memory": "0"}}'
   c.allocatedResources: '{"cpu": "0", "memory": "0"}'
@@ -205,7 +205,7 @@ zero-limits:
 zero-request:
   pod: Succeeded Burstable
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.resources: '{"limits": {"cpu": "500m"}, "requests": {"cpu": "0"}}'
   c.allocatedResources: '{"cpu": "0"}'

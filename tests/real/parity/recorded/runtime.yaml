@@ -1,8 +1,8 @@
-# Recorded from kubelet v1.34.3 on containerd://1.7.24.
+# Recorded from kubelet v1.37.0-rc.1 on containerd://1.7.24.
 children-end-with-their-container:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   i: terminated 0 Completed; 0 restarts; ready imageID containerID
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
@@ -11,7 +11,7 @@ children-end-with-their-container:
 device-of-its-own:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     head: /dev/made: Operation not permitted
@@ -19,13 +19,13 @@ device-of-its-own:
 file-capability:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   events: c:Created c:Pulled c:Started
 inner-mount-first:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/conf/sub", "name": "inner"}, {"mountPath": "/conf/", "name": "outer"}]'
   c.log: '1'
@@ -33,7 +33,7 @@ inner-mount-first:
 sandbox-read-only:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |2
      / ro
@@ -43,7 +43,7 @@ sandbox-read-only:
 shared-memory:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   i: terminated 0 Completed; 0 restarts; ready imageID containerID
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
@@ -56,7 +56,7 @@ signal-of-the-image:
 volume-of-the-image:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     /data 750 1000
@@ -67,7 +67,7 @@ volume-of-the-image:
 working-dir-on-read-only-root:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     /work
@@ -75,6 +75,6 @@ working-dir-on-read-only-root:
 working-dir-on-the-node:
   pod: Failed BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed
+  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed
   c: 'terminated 128 StartError failed to create containerd task: failed to create shim task: OCI runtime create failed: runc create failed: unable to start container process: current working directory is outside of container mount namespace root -- possible container breakout detected: unknown; 0 restarts; imageID containerID'
   events: c!:Failed c:Created c:Pulled

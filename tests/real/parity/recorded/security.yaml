@@ -1,4 +1,4 @@
-# Recorded from kubelet v1.34.3 on containerd://1.6.20.
+# Recorded from kubelet v1.37.0-rc.1 on containerd://1.7.24.
 apparmor-of-pod:
   pod: 'Failed BestEffort AppArmor Pod was rejected: Cannot enforce AppArmor: AppArmor is not enabled on the host'
   has: startTime observedGeneration
@@ -6,20 +6,20 @@ apparmor-of-pod:
 apparmor-unconfined:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   events: c:Created c:Pulled c:Started
 capabilities:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: "CapEff:\t0000000000001001\n"
   events: c:Created c:Pulled c:Started
 group-only:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     uid=0(root) gid=3000 groups=3000
@@ -27,7 +27,7 @@ group-only:
 host-ipc:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     1
@@ -35,14 +35,14 @@ host-ipc:
 host-network-waits:
   pod: Pending BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   c: 'waiting ContainerCreating; 0 restarts; '
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: pod!:FailedMount
 host-port:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     open
@@ -50,7 +50,7 @@ host-port:
 host-port-address:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     closed
@@ -62,7 +62,7 @@ host-port-taken:
 host-processes:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     sees
@@ -70,7 +70,7 @@ host-processes:
 masked-paths:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |2
      /proc
@@ -87,20 +87,20 @@ masked-paths:
 no-escalation:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: "NoNewPrivs:\t1\n"
   events: c:Created c:Pulled c:Started
 no-such-handler:
   pod: Pending BestEffort
   has: hostIP startTime observedGeneration
-  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   c: 'waiting ContainerCreating; 0 restarts; '
   events: pod!:FailedCreatePodSandBox
 non-root-fine:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     1
@@ -114,7 +114,7 @@ non-root-image:
 non-root-overridden:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     0
@@ -138,7 +138,7 @@ other-os:
 own-account:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/var/run/secrets/kubernetes.io/serviceaccount", "name": "kube-api-access", "readOnly": true, "recursiveReadOnly": "Disabled"}]'
   c.log: |
@@ -147,13 +147,13 @@ own-account:
 own-os:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   events: c:Created c:Pulled c:Started
 own-processes:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     1
@@ -161,13 +161,13 @@ own-processes:
 own-users:
   pod: Pending BestEffort
   has: hostIP startTime observedGeneration
-  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   c: 'waiting ContainerCreating; 0 restarts; '
   events: pod!:FailedCreatePodSandBox
 privileged:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     0
@@ -176,7 +176,7 @@ privileged:
 read-only-root:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     touch: /x: Read-only file system
@@ -188,7 +188,7 @@ read-only-root:
 right-affinity:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   events: c:Created c:Pulled c:Started
 seccomp-no-file:
@@ -200,33 +200,33 @@ seccomp-no-file:
 seccomp-of-container:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: "Seccomp:\t2\n"
   events: c:Created c:Pulled c:Started
 seccomp-unconfined:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: "Seccomp:\t0\n"
   events: c:Created c:Pulled c:Started
 selinux-of-container:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   events: c:Created c:Pulled c:Started
 selinux-without-selinux:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   events: c:Created c:Pulled c:Started
 shared-processes:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     1
@@ -238,7 +238,7 @@ strict-groups:
 sysctl-safe:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     80
@@ -267,7 +267,7 @@ too-much-storage:
 unknown-resource:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.resources: '{"limits": {"example.org/thing": "1"}, "requests": {"example.org/thing": "1"}}'
   c.allocatedResources: '{"example.org/thing": "1"}'
@@ -275,13 +275,13 @@ unknown-resource:
 unmasked-paths:
   pod: Pending BestEffort
   has: hostIP startTime observedGeneration
-  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   c: 'waiting ContainerCreating; 0 restarts; '
   events: pod!:FailedCreatePodSandBox
 user-of-container:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     uid=65534(nobody) gid=3000 groups=3000
@@ -289,7 +289,7 @@ user-of-container:
 user-of-pod:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: |
     uid=1000 gid=3000 groups=5,6,2000,3000
@@ -298,7 +298,7 @@ user-of-pod:
 user-root:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.log: "uid=0(root) gid=0(root) groups=0(root)\n0022\nCapInh:\t0000000000000000\nCapPrm:\t00000000a80425fb\nCapEff:\t00000000a80425fb\nCapBnd:\t00000000a80425fb\nCapAmb:\t0000000000000000\nNoNewPrivs:\t0\nSeccomp:\t2\n"
   events: c:Created c:Pulled c:Started

@@ -1,15 +1,15 @@
-# Recorded from kubelet v1.34.3 on containerd://1.6.20.
+# Recorded from kubelet v1.37.0-rc.1 on containerd://1.7.24.
 claim-absent:
   pod: Pending BestEffort
   has: hostIP startTime observedGeneration
-  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   c: 'waiting ContainerCreating; 0 restarts; '
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: pod!:FailedMount
 claim-local:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -19,7 +19,7 @@ claim-local:
 claim-of-its-own:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -30,7 +30,7 @@ claim-of-its-own:
 claim-read-only:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -41,7 +41,7 @@ claim-read-only:
 configmap:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -58,14 +58,14 @@ configmap:
 configmap-absent:
   pod: Pending BestEffort
   has: hostIP startTime observedGeneration
-  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   c: 'waiting ContainerCreating; 0 restarts; '
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: pod!:FailedMount
 configmap-changes:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}, {"mountPath": "/file", "name": "v"}]'
   c.log: |-
@@ -76,7 +76,7 @@ configmap-changes:
 configmap-comes-late:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: late
@@ -84,15 +84,16 @@ configmap-comes-late:
 configmap-deleted:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 1 restarts; imageID containerID
+  c.last: terminated 1 Error
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}, {"mountPath": "/d", "name": "d"}]'
   c.log: old
   events: c:Created c:Pulled c:Started pod!:FailedMount
 configmap-group:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -106,7 +107,7 @@ configmap-group:
 configmap-items:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -124,21 +125,21 @@ configmap-items:
 configmap-no-key:
   pod: Pending BestEffort
   has: hostIP startTime observedGeneration
-  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   c: 'waiting ContainerCreating; 0 restarts; '
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: pod!:FailedMount
 configmap-optional:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: c:Created c:Pulled c:Started
 configmap-optional-key:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -147,21 +148,21 @@ configmap-optional-key:
 csi-all-fields:
   pod: Pending BestEffort
   has: hostIP startTime observedGeneration
-  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   c: 'waiting ContainerCreating; 0 restarts; '
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: pod!:FailedMount
 csi-no-driver:
   pod: Pending BestEffort
   has: hostIP startTime observedGeneration
-  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   c: 'waiting ContainerCreating; 0 restarts; '
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: pod!:FailedMount
 downward:
   pod: Succeeded Burstable
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.resources: '{"limits": {"memory": "32Mi"}, "requests": {"memory": "32Mi"}}'
   c.allocatedResources: '{"memory": "32Mi"}'
@@ -179,7 +180,7 @@ downward:
 downward-changes:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: a="new"
@@ -187,7 +188,7 @@ downward-changes:
 downward-source:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -197,7 +198,7 @@ downward-source:
 empty-dir:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -207,7 +208,7 @@ empty-dir:
 empty-dir-group:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -217,7 +218,7 @@ empty-dir-group:
 empty-dir-keeps-mode:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   i: terminated 0 Completed; 0 restarts; ready imageID containerID
   i.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c: terminated 0 Completed; 0 restarts; imageID containerID
@@ -229,7 +230,7 @@ empty-dir-keeps-mode:
 empty-dir-memory:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -240,7 +241,7 @@ empty-dir-memory:
 empty-dir-memory-group:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -251,15 +252,15 @@ empty-dir-memory-group:
 empty-dir-over-limit:
   pod: 'Failed BestEffort Evicted Usage of EmptyDir volume "v" exceeds the limit "1Mi". '
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False PodFailed
+  conditions: ContainersReady False PodFailed; Initialized True; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodFailed
   c: 'waiting ContainerCreating; 1 restarts; '
   c.last: terminated 137 ContainerStatusUnknown The container could not be located when the pod was deleted.  The container used to be Running
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
-  events: c:Created c:Killing c:Pulled c:Started pod!:Evicted pod!:ExceededGracePeriod
+  events: c:Created c:Killing c:Pulled c:Started pod!:Evicted
 empty-dir-shared:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   i: terminated 0 Completed; 0 restarts; ready imageID containerID
   i.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c: terminated 0 Completed; 0 restarts; imageID containerID
@@ -270,7 +271,7 @@ empty-dir-shared:
 empty-dir-size:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -279,7 +280,7 @@ empty-dir-size:
 empty-dir-size-of-pod:
   pod: Succeeded Burstable
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.resources: '{"limits": {"memory": "32Mi"}, "requests": {"memory": "32Mi"}}'
   c.allocatedResources: '{"memory": "32Mi"}'
@@ -290,7 +291,7 @@ empty-dir-size-of-pod:
 files-on-the-node:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}, {"mountPath": "/e", "name": "e"}, {"mountPath": "/m", "name": "m"}]'
   c.log: |
@@ -306,14 +307,14 @@ files-on-the-node:
 host-path-absent:
   pod: Pending BestEffort
   has: hostIP startTime observedGeneration
-  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   c: 'waiting ContainerCreating; 0 restarts; '
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: pod!:FailedMount
 host-path-created:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -322,7 +323,7 @@ host-path-created:
 host-path-device:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -331,7 +332,7 @@ host-path-device:
 host-path-file:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -340,7 +341,7 @@ host-path-file:
 host-path-file-created:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -349,7 +350,7 @@ host-path-file-created:
 host-path-no-group:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -358,7 +359,7 @@ host-path-no-group:
 host-path-socket:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -367,7 +368,7 @@ host-path-socket:
 host-path-unchecked:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -376,28 +377,28 @@ host-path-unchecked:
 host-path-wrong-type:
   pod: Pending BestEffort
   has: hostIP startTime observedGeneration
-  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   c: 'waiting ContainerCreating; 0 restarts; '
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: pod!:FailedMount
 iscsi-claim-no-target:
   1 pod: Pending BestEffort
   1 has: hostIP startTime observedGeneration
-  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   1 c: 'waiting ContainerCreating; 0 restarts; '
   1 c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: pod!:FailedMount
 iscsi-no-target:
   1 pod: Pending BestEffort
   1 has: hostIP startTime observedGeneration
-  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   1 c: 'waiting ContainerCreating; 0 restarts; '
   1 c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: pod!:FailedMount
 log-links:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/var/log", "name": "v", "readOnly": true, "recursiveReadOnly": "Disabled"}]'
   c.log: |
@@ -408,7 +409,7 @@ log-links:
 nested:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v/tls", "name": "s"}, {"mountPath": "/v", "name": "v"}, {"mountPath": "/v/deep/er", "name": "e"}]'
   c.log: |
@@ -428,21 +429,21 @@ nested:
 nfs-claim-no-server:
   1 pod: Pending BestEffort
   1 has: hostIP startTime observedGeneration
-  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   1 c: 'waiting ContainerCreating; 0 restarts; '
   1 c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: pod!:FailedMount
 nfs-no-server:
   1 pod: Pending BestEffort
   1 has: hostIP startTime observedGeneration
-  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  1 conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   1 c: 'waiting ContainerCreating; 0 restarts; '
   1 c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: pod!:FailedMount
 own-hosts-file:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/etc/hosts", "name": "v"}]'
   c.log: '1'
@@ -450,7 +451,7 @@ own-hosts-file:
 projected:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -472,14 +473,14 @@ projected:
 projected-empty:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: c:Created c:Pulled c:Started
 projected-items:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -494,7 +495,7 @@ projected-items:
 propagation:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -503,7 +504,7 @@ propagation:
 read-only-if-possible:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v", "readOnly": true, "recursiveReadOnly": "Disabled"}]'
   c.log: |
@@ -513,7 +514,7 @@ read-only-if-possible:
 read-only-mount:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v", "readOnly": true, "recursiveReadOnly": "Disabled"}]'
   c.log: |
@@ -530,7 +531,7 @@ read-only-recursive:
 relative-mount-path:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "v", "name": "v"}]'
   c.log: |
@@ -540,7 +541,7 @@ relative-mount-path:
 secret:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -556,21 +557,21 @@ secret:
 secret-absent:
   pod: Pending BestEffort
   has: hostIP startTime observedGeneration
-  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
+  conditions: 'ContainersReady False ContainersNotReady containers with unready status: [c]; Initialized True; PodReadyToStartContainers False PodSandboxNotReady no pod sandbox exists; PodScheduled True; Ready False ContainersNotReady containers with unready status: [c]'
   c: 'waiting ContainerCreating; 0 restarts; '
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: pod!:FailedMount
 secret-changes:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: c:Created c:Pulled c:Started
 secret-group:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -585,7 +586,7 @@ secret-group:
 secret-optional:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   events: c:Created c:Pulled c:Started
@@ -599,7 +600,7 @@ sub-path-absolute:
 sub-path-expression:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}, {"mountPath": "/sub", "name": "v"}]'
   c.log: |
@@ -617,7 +618,7 @@ sub-path-link-outside:
 sub-path-new:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}, {"mountPath": "/sub", "name": "v"}]'
   c.log: |
@@ -628,7 +629,7 @@ sub-path-new:
 sub-path-no-key:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/sub", "name": "v"}]'
   c.log: |
@@ -644,7 +645,7 @@ sub-path-unknown-variable:
 token:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/var/run/secrets/kubernetes.io/serviceaccount", "name": "kube-api-access", "readOnly": true, "recursiveReadOnly": "Disabled"}]'
   c.log: |
@@ -656,7 +657,7 @@ token:
 token-audience:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/v", "name": "v"}]'
   c.log: |
@@ -666,7 +667,7 @@ token-audience:
 token-of-user:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/var/run/secrets/kubernetes.io/serviceaccount", "name": "kube-api-access", "readOnly": true, "recursiveReadOnly": "Disabled"}]'
   c.log: |
@@ -678,7 +679,7 @@ token-of-user:
 token-of-user-and-group:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   c.volumeMounts: '[{"mountPath": "/var/run/secrets/kubernetes.io/serviceaccount", "name": "kube-api-access", "readOnly": true, "recursiveReadOnly": "Disabled"}]'
   c.log: |
@@ -690,6 +691,6 @@ token-of-user-and-group:
 unused-volume:
   pod: Succeeded BestEffort
   has: podIP hostIP startTime observedGeneration
-  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False; PodScheduled True; Ready False PodCompleted
+  conditions: ContainersReady False PodCompleted; Initialized True PodCompleted; PodReadyToStartContainers False PodSandboxNotReady pod sandbox is not ready; PodScheduled True; Ready False PodCompleted
   c: terminated 0 Completed; 0 restarts; imageID containerID
   events: c:Created c:Pulled c:Started

@@ -6,14 +6,12 @@ secret-deleted:
   pod: &failure {restartPolicy: OnFailure}
   mount: {v: {secret: {secretName: "{name}"}}, d: &d {emptyDir: {}}}
   steps: [ready, {change: {secrets: null}}, event FailedMount, {touch: /d/go}, ended]
-  differs: {c.last: &last {ours: terminated 1 Error, why: &older the real kubelet has removed the older container}}
 key-deleted:
   objects: &map [{kind: ConfigMap, metadata: {name: "{name}"}, data: {k: old}}]
   sh: *again
   pod: *failure
   mount: {v: {configMap: {name: "{name}", items: [{key: k, path: k}]}}, d: *d}
   steps: [ready, {change: {configmaps: {k: null}}}, event FailedMount, {touch: /d/go}, ended]
-  differs: {c.last: *last}
 variable-changes:
   objects: *map
   sh: *again
@@ -21,7 +19,6 @@ variable-changes:
   mount: {d: *d}
   c: &variables {envFrom: [{configMapRef: {name: "{name}"}}]}
   steps: [ready, {change: {configmaps: {k: new}}}, {pause: 5}, {touch: /d/go}, ended]
-  differs: {c.last: *last}
 variable-deleted:
   objects: *map
   sh: *again
@@ -36,7 +33,6 @@ sub-path-changes:
   mount: {v: {configMap: {name: "{name}"}}, d: *d}
   c: {volumeMounts: [{name: d, mountPath: /d}, {name: v, mountPath: /v}, {name: v, mountPath: /file, subPath: k}]}
   steps: [ready, {change: {configmaps: {k: new}}}, ended]
-  differs: {c.last: *last}
 optional-deleted:
   objects: *map
   sh: while [ -e /v/k ]; do sleep 1; done; sleep 1; ls /v
@@ -56,7 +52,6 @@ service-appears:
   pod: *failure
   mount: {d: *d}
   steps: [ready, {create: {kind: Service, metadata: {name: "{name}"}, spec: {ports: [{port: 81}]}}}, {pause: 5}, {touch: /d/go}, ended]
-  differs: {c.last: *last}
 sandbox-killed:
   sh: cat /d/n; trap exit TERM; sleep 3600 & wait
   pod: {restartPolicy: Always}
@@ -71,7 +66,6 @@ sandbox-killed:
       else runc --root /var/lib/embedded/sandboxes/$id/runc kill $id KILL; fi
   - container c running; 1 restarts; ready
   - logs: init
-  differs: {i.last: {ours: terminated 0 Completed, why: *older}}
 sandbox-killed-never: {steps: [ready, *kill, ended]}
 sandbox-killed-one-done:
   pod: *failure

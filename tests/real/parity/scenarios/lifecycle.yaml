@@ -1,6 +1,6 @@
 # Restarts, init containers, sidecars, probes, hooks and the end of pods. /d outlives containers, /j the pod.
 on-failure-fine: {sh: exit 0, pod: &failure {restartPolicy: OnFailure}, quick: true}
-on-failure-once: {sh: &once "[ -e /d/ran ] && exit 0; touch /d/ran; exit 1", pod: *failure, mount: &d {d: {emptyDir: {}}}, differs: {c.last: &last {ours: terminated 1 Error, why: the real kubelet has removed the older container}}}
+on-failure-once: {sh: &once "[ -e /d/ran ] && exit 0; touch /d/ran; exit 1", pod: *failure, mount: &d {d: {emptyDir: {}}}}
 always-once:
   sh: trap exit TERM; [ -e /d/ran ] || { touch /d/ran; echo first; exit 0; }; sleep 3600 & wait
   pod: &always {restartPolicy: Always}
@@ -14,12 +14,11 @@ crash-loop:
 one-of-two-fails: {sh: exit 1, more: [{name: other}], steps: [container other running, container c terminated], quick: true}
 two-end: {sh: exit 1, more: [{name: other, sh: exit 0}], quick: true}
 own-policy-never: {sh: exit 1, c: {restartPolicy: Never}, pod: *always, quick: true}
-own-policy-on-failure: {sh: *once, c: {restartPolicy: OnFailure}, mount: *d, differs: {c.last: *last}}
+own-policy-on-failure: {sh: *once, c: {restartPolicy: OnFailure}, mount: *d}
 rule-matches:
   sh: *once
   mount: *d
   c: {restartPolicy: Never, restartPolicyRules: [{action: Restart, exitCodes: {operator: NotIn, values: [0]}}]}
-  differs: {c.last: *last}
 rule-does-not-match: {sh: exit 1, c: {restartPolicy: Never, restartPolicyRules: [{action: Restart, exitCodes: {operator: In, values: [42]}}]}, quick: true}
 new-image: {pod: *always, steps: [ready, {patch: {spec: {containers: [{name: c, image: "docker.io/library/busybox:1.35"}]}}}, container c running; 1 restarts; ready]}
 new-image-despite-never: {steps: [ready, {patch: {spec: {containers: [{name: c, image: "docker.io/library/busybox:1.35"}]}}}, container c running; 1 restarts; ready]}
@@ -38,7 +37,7 @@ init-done: {init: [{name: i, sh: exit 0}], steps: [ready], quick: true}
 init-runs: {init: [{name: i}, {name: k}], steps: [container i running], quick: true}
 init-fails: {init: [{name: i, sh: exit 2}, {name: k}], quick: true}
 init-second-fails: {init: [{name: i, sh: exit 0}, {name: k, sh: exit 2}], quick: true}
-init-fails-once: {init: [{name: i, sh: *once}], mount: *d, pod: *always, steps: [ready], differs: {i.last: *last}}
+init-fails-once: {init: [{name: i, sh: *once}], mount: *d, pod: *always, steps: [ready]}
 init-no-image: {init: [{name: i, image: "absent:1", imagePullPolicy: Never}], steps: [container i ErrImageNeverPull], quick: true}
 sidecar-runs: {init: [&side {name: side, restartPolicy: Always}], steps: [ready], quick: true}
 sidecar-ends-with-pod: {sh: exit 0, init: [*side]}
@@ -131,7 +130,8 @@ deleted-and-obeys: {sh: *obeys, pod: *always, meta: *kept, steps: [ready, {pause
 deleted-in-init: {init: [{name: i, sh: *obeys}, {name: k}], meta: *kept, steps: [container i running, {pause: 2}, {delete: null}, ended, {look: null}, *release, gone]}
 deleted-without-image: {c: {image: "absent:1", imagePullPolicy: Never}, meta: *kept, steps: [container c ErrImageNeverPull, {delete: null}, ended, {look: null}, *release, gone]}
 deleted-without-volume: {mount: {v: {secret: {secretName: none}}}, meta: *kept, steps: [event FailedMount, {delete: null}, ended, {look: null}, *release, gone]}
-deleted-in-crash-loop: {sh: exit 1, pod: *always, meta: *kept, steps: [container c back-off 20s, {delete: null}, ended, {look: null}, *release, gone], differs: {1 c.last: *last}}
+# The real kubelet reports a back-off only at its end, so the deletion cannot wait for that.
+deleted-in-crash-loop: {sh: exit 1, pod: *always, meta: *kept, steps: [container c ; 2 restarts, {pause: 4}, {delete: null}, ended, {look: null}, *release, gone]}
 deleted-after-its-end: {sh: exit 0, steps: [ended, {delete: null}, gone]}
 debug-container: {steps: [ready, {debug: {sh: echo debugging}}, container debug terminated]}
 debug-target: {steps: [ready, {debug: {sh: grep -c 3600 /proc/1/cmdline, targetContainerName: c}}, container debug terminated]}

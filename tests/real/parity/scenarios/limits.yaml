@@ -23,22 +23,18 @@ resize-up:
   sh: &after "trap exit TERM; until [ -e /go ]; do sleep 1; done; cd /sys/fs/cgroup; cat cpu/cpu.shares cpu/cpu.cfs_quota_us memory/memory.limit_in_bytes; echo end; sleep 3600 & wait"
   c: &small {resources: {requests: {cpu: 10m, memory: 20Mi}, limits: {cpu: 500m, memory: 32Mi}}}
   steps: [ready, {resize: {c: {requests: {cpu: 20m}, limits: {cpu: 600m, memory: 64Mi}}}}, resized, {touch: /go}, {logs: end}]
-  differs: &started {events: {ours: "c:Created c:Pulled c:Started pod:ResizeCompleted pod:ResizeStarted", why: &new 1.34 has no ResizeStarted}}
 resize-down:
   sh: *after
   c: *small
   steps: [ready, {resize: {c: {requests: {cpu: 5m}, limits: {cpu: 400m, memory: 24Mi}}}}, resized, {touch: /go}, {logs: end}]
-  differs: *started
 resize-with-restart:
   sh: *after
   pod: {restartPolicy: Always}
   c: {<<: *small, resizePolicy: [{resourceName: memory, restartPolicy: RestartContainer}]}
   steps: [ready, {resize: {c: {limits: {memory: 64Mi}}}}, container c running; 1 restarts; ready, resized, {touch: /go}, {logs: end}]
-  differs: {events: {ours: "c:Created c:Killing c:Pulled c:Started pod:ResizeCompleted pod:ResizeStarted", why: *new}}
 resize-sidecar:
   init: [{name: side, restartPolicy: Always, <<: *small}]
   steps: [ready, {resize: {side: {limits: {memory: 64Mi}}}}, resized, {pause: 5}]
-  differs: {events: {ours: "c:Created c:Pulled c:Started pod:ResizeCompleted pod:ResizeStarted side:Created side:Pulled side:Started", why: *new}}
 extended-fits: {sh: exit 0, offers: "example.org/{name}", c: &one {resources: {limits: {"example.org/{name}": 1}}}}
 extended-too-many: {sh: exit 0, offers: "example.org/{name}", c: {resources: {limits: {"example.org/{name}": 2}}}}
 critical-pod: {sh: *plain, pod: {priorityClassName: system-node-critical}}

@@ -99,7 +99,6 @@ env-file:
     env:
     - {name: A, valueFrom: {fileKeyRef: {volumeName: v, path: env, key: KEY}}}
     - {name: B, valueFrom: {fileKeyRef: {volumeName: v, path: env, key: NONE, optional: true}}}
-  differs: {c.log: {ours: "two words|unset\n", why: "since 1.35 a value is in single quotes, which are removed"}}
 env-file-no-key:
   mount: {v: {emptyDir: {}}}
   init: [{name: i, sh: "echo \"X='1'\" > /v/env"}]
@@ -134,7 +133,6 @@ image-no-pull-secret:
   sh: exit 0
   pod: {imagePullSecrets: [{name: none}]}
   quick: true
-  differs: {events: {ours: "c:Created c:Pulled c:Started", why: "since 1.37, only a failed pull gives the warning"}}
 hostname-default: {sh: hostname; cat /etc/hosts}
 hostname-own: {sh: hostname; hostname -f; tail -1 /etc/hosts, pod: {hostname: me, subdomain: sub}}
 hostname-fqdn: {sh: hostname, pod: {hostname: me, subdomain: sub, setHostnameAsFQDN: true}}

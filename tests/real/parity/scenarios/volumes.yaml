@@ -37,7 +37,6 @@ configmap-deleted:
   pod: {restartPolicy: OnFailure}
   mount: {v: {configMap: {name: "{name}"}}, d: {emptyDir: {}}}
   steps: [ready, {change: {configmaps: null}}, event FailedMount, {touch: /d/go}, ended]
-  differs: {c.last: {ours: terminated 1 Error, why: the real kubelet has removed the older container}}
 secret: {sh: *tree, mount: {v: {secret: {secretName: secret}}}}
 secret-group: {sh: *tree, mount: {v: {secret: {secretName: secret, defaultMode: 256, items: [{key: user, path: d/u}]}}}, pod: *group}
 secret-optional: {sh: ls /v, mount: {v: {secret: {secretName: none, optional: true}}}}
