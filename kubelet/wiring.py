@@ -578,6 +578,8 @@ class Parts(ABC):
 
         # A class's share of the CPU is the sum over its pods, so each pod changes it.
         tiers = cgroups.of_tiers(self.workers.active_pods(), self._share_of_pods, rules)
+        metrics.MEMORY_MIN.set(tiers[""].memory_min - tiers[""].memory_low)
+        metrics.MEMORY_LOW.set(tiers[""].memory_low)
         groups = {cgroup_of_pods(root, tier): limits for tier, limits in tiers.items()}
         limits = limits_of(pod)
         if before_resize is not None:

@@ -51,6 +51,8 @@ ADMISSIONS = metrics.counter(
     "Pods that were admitted, by where they state their resources.",
     ("config_mode", "qos_class"),
 )
+MEMORY_MIN = metrics.gauge("kubelet_memory_qos_node_memory_min_bytes", "Protected memory of Guaranteed pods.")
+MEMORY_LOW = metrics.gauge("kubelet_memory_qos_node_memory_low_bytes", "Protected memory of Burstable pods.")
 DEFERRED_RESIZE_SECONDS = metrics.histogram(
     "kubelet_pod_deferred_resize_duration_seconds",
     "The time for which a resize was deferred, until it was accepted, reverted or terminated.",

@@ -48,6 +48,7 @@ class Group:
     interfaces: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
     disks: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
     filesystems: Mapping[str, Mapping[str, float]] = field(default_factory=dict)  # by device
+    created: float = 0.0
 
     @property
     def is_node(self) -> bool:
@@ -145,6 +146,10 @@ FAMILIES: Mapping[str, tuple[str, Samples]] = {
     "cpu_cfs_periods_total": ("Periods of the CPU limit.", _throttled("periods")),
     "cpu_cfs_throttled_periods_total": ("Periods with throttling.", _throttled("throttled_periods")),
     "cpu_cfs_throttled_seconds_total": ("Time of throttling.", _throttled("throttled")),
+    "creation_time_seconds": (
+        "When the container was made.",
+        lambda g: [({}, g.created)] if g.created else [],
+    ),
     "file_descriptors": ("Open files of the processes.", _counted("descriptors")),
     "fs_inodes_free": ("Free inodes of a file system.", _of_filesystems("inodesFree")),
     "fs_inodes_total": ("Inodes of a file system.", _of_filesystems("inodes")),
@@ -260,12 +265,15 @@ def _groups(kubelet: Kubelet, stats: Iterable[pb.ContainerStats]) -> Iterator[Gr
             yield Group(paths[uid], view.namespace, view.name)
             if sandbox := view.sandbox:
                 path = f"{paths[uid]}/{kubelet.cgroup_driver.container(sandbox.id)}"
-                yield Group(path, view.namespace, view.name, id=sandbox.id, started=sandbox.created_at)
+                at = sandbox.created_at
+                yield Group(path, view.namespace, view.name, id=sandbox.id, started=at, created=at)
         for usage in found:
             about = next((each for each in view.containers if each.id == usage.attributes.id), None)
             if about is not None and about.id in paths:
                 names = (view.namespace, view.name, about.name, about.image, about.id)
-                yield Group(paths[about.id], *names, about.started_at, _reported(usage))
+                yield Group(
+                    paths[about.id], *names, about.started_at, _reported(usage), created=about.created_at
+                )
 
 
 async def _with_image(kubelet: Kubelet, group: Group) -> Group:
