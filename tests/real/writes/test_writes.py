@@ -11,7 +11,7 @@ from tests.real.writes import accepted, stories, tables
 from tests.real.writes.pair import Pair, both_servers
 from tests.support.seeds import IS_LONG, sample
 
-pytestmark = [pytest.mark.minutes(3), pytest.mark.needs("root", "ip", "etcd", "kube-apiserver")]
+pytestmark = [pytest.mark.minutes(3), pytest.mark.needs("root", "ip", "kube-apiserver")]
 
 
 @pytest.fixture
