@@ -506,6 +506,7 @@ def scores(pod: Object, feasible: list[Object], world: World) -> dict[str, Score
         "TaintToleration": taint_scores(pod, feasible),
         "NodeAffinity": node_affinity_scores(pod, feasible),
         "NodeResourcesFit": _by_name(feasible, lambda node: least_allocated(pod, node, world)),
+        "VolumeBinding": {},  # no generated pod has an unbound claim
         "PodTopologySpread": spread_scores(pod, feasible, world),
         "InterPodAffinity": inter_pod_scores(pod, feasible, world),
         "DynamicResources": {},  # no generated pod has a choice of devices
