@@ -65,7 +65,8 @@ def test_discovery_is_in_the_order_of_priorities() -> None:
     async def body(api: Harness) -> None:
         groups = [group["name"] for group in (await api.ok("GET", "/apis"))["groups"]]
         assert groups[:3] == ["apiregistration.k8s.io", "apps", "events.k8s.io"]
-        assert groups[-3:] == ["discovery.k8s.io", "resource.k8s.io", "flowcontrol.apiserver.k8s.io"]
+        assert groups[-4:-1] == ["discovery.k8s.io", "resource.k8s.io", "flowcontrol.apiserver.k8s.io"]
+        assert groups[-1] == "storagemigration.k8s.io"
         scaling = await api.ok("GET", "/apis/autoscaling")
         assert [version["version"] for version in scaling["versions"]] == ["v2", "v1"]
 
