@@ -8,7 +8,8 @@ Invariants:
 - A resource has one running migration at a time, because the keys of the queue are resources.
 - `status.resourceVersion` is the revision of the migration's first list. An object with a later revision was
   written in the new form, so a migration that is resumed skips what it has already rewritten.
-- A migration succeeds only if every older object was patched, changed by someone else, or deleted.
+- A migration succeeds only if every older object was patched or deleted. Upstream's patch names a
+  resourceVersion, and takes a conflict for a newer write. But a webhook can deny with that status too.
 
 Upstream: `pkg/controller/storageversionmigrator`. It has three controllers, and takes the objects from the
 garbage collector's cache.
@@ -154,8 +155,6 @@ class StorageVersionMigrator(Controller):
             text += f"migration encountered unhandled error: {error}"
             await self._report(migration, plan.running(progress), plan.failed(text))
         except (errors.StatusError, ConnectionFailed, TimeoutError) as error:
-            if errors.is_conflict(error):
-                raise  # the cached migration is outdated
             await self._report(migration, plan.running(progress, str(error)))
             raise TryAgain(str(error)) from error
         else:
@@ -176,14 +175,13 @@ class StorageVersionMigrator(Controller):
 
     async def _rewrite(self, gvr: GVR, obj: Listed) -> None:
         """Raises Refused, or the error itself if it may pass."""
-        patch = {"metadata": {"resourceVersion": str(obj.revision)}}
         try:
-            await self.client.patch(gvr, obj.name, patch, obj.namespace, params={"fieldManager": self.name})
+            await self.client.patch(gvr, obj.name, {}, obj.namespace, params={"fieldManager": self.name})
         except errors.StatusError as error:
             # If the version is no longer served, the object still exists in its old form.
-            if error.code >= 500 or error.code in (401, 429) or is_not_served(error):
+            if error.code >= 500 or error.code in (401, 409, 429) or is_not_served(error):
                 raise
-            if not errors.is_conflict(error) and not errors.is_not_found(error):
+            if not errors.is_not_found(error):
                 raise Refused(error) from error
 
     def _exists(self, migration: StorageVersionMigration) -> bool:

@@ -77,13 +77,13 @@ def test_all_pages_are_migrated(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize(
     ("error", "result", "stored", "versions"),
     [
-        (errors.conflict("", "widgets", "b", "changed"), SUCCEEDED, "v2 v1 v2", ["v2"]),
+        (errors.conflict("", "widgets", "b", "busy"), RUNNING, "v2 v1 v1", ["v1", "v2"]),
         (errors.not_found("", "widgets", "b"), SUCCEEDED, "v2 v1 v2", ["v2"]),
         (errors.status(404, "NotFound", "no such version"), RUNNING, "v2 v1 v1", ["v1", "v2"]),
         (errors.unauthorized(), RUNNING, "v2 v1 v1", ["v1", "v2"]),
         (errors.forbidden("", "widgets", "b", "x" * 40_000), FAILED, "v2 v1 v1", ["v1", "v2"]),
     ],
-    ids=["changed", "deleted", "not served", "old token", "denied"],
+    ids=["conflict", "deleted", "not served", "old token", "denied"],
 )
 def test_a_refused_patch(error: errors.StatusError, result: Object, stored: str, versions: list[str]) -> None:
     async def scenario() -> None:

@@ -249,8 +249,7 @@ def test_the_patch_of_a_migration_writes_only_what_has_an_old_key(tmp_path: Path
                 seen = [await api.ok("POST", SECRETS, {"metadata": {"name": "old"}, "immutable": True})]
             async with harness(store=store_with(client, file, "new", "old")) as api:
                 for _ in range(2):
-                    patch = {"metadata": {"resourceVersion": seen[-1]["metadata"]["resourceVersion"]}}
-                    seen.append(await api.ok("PATCH", OLD, patch, headers=merge))
+                    seen.append(await api.ok("PATCH", OLD, {}, headers=merge))
             assert seen[0] != seen[1] == seen[2]
             (stored,) = (await client.range(f"{PREFIX}secrets/default/old".encode())).kvs
             assert stored.value.startswith(b"k8s:enc:aescbc:v1:new:")
