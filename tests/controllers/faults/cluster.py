@@ -322,7 +322,8 @@ async def busy_deployment(api: Admin) -> None:
 async def scaled_to_three(api: Admin) -> bool:
     hpa = await api.get(r.HORIZONTALPODAUTOSCALERS, "web")
     enough = o.replicas(await api.get(r.DEPLOYMENTS, "web")) == 3 == o.status(hpa).get("currentReplicas")
-    return enough and [c["status"] for c in o.status(hpa)["conditions"]] == ["True"] * 3
+    kinds = ("AbleToScale", "ScalingActive", "ScalingLimited")
+    return enough and all(o.condition_status(hpa, kind) == "True" for kind in kinds)
 
 
 # -- garbage -------------------------------------------------------------------------------------------------
