@@ -248,8 +248,7 @@ def test_the_patch_of_a_migration_writes_only_what_has_an_old_key(tmp_path: Path
             async with harness(store=store_with(client, file, "old")) as api:
                 seen = [await api.ok("POST", SECRETS, {"metadata": {"name": "old"}, "immutable": True})]
             async with harness(store=store_with(client, file, "new", "old")) as api:
-                for _ in range(2):
-                    seen.append(await api.ok("PATCH", OLD, {}, headers=merge))
+                seen += [await api.ok("PATCH", OLD, {}, headers=merge) for _ in range(2)]
             assert seen[0] != seen[1] == seen[2]
             (stored,) = (await client.range(f"{PREFIX}secrets/default/old".encode())).kvs
             assert stored.value.startswith(b"k8s:enc:aescbc:v1:new:")
