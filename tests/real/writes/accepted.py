@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
@@ -14,11 +13,12 @@ from tests.real import servers
 from tests.real.writes import stories
 from tests.real.writes.pair import Finding, Pair
 
+ALWAYS: list[Object] = yaml.safe_load(Path(__file__).with_name("accepted.yaml").read_text())
+OLDER: list[Object] = yaml.safe_load(Path(__file__).with_name("older.yaml").read_text())
 
-@functools.cache
+
 def entries() -> list[Object]:
-    names = ["accepted.yaml", *(["older.yaml"] if servers.is_older() else [])]
-    return [entry for name in names for entry in yaml.safe_load(Path(__file__).with_name(name).read_text())]
+    return ALWAYS + OLDER if servers.is_older() else ALWAYS
 
 
 def explains(entry: Object, finding: Finding) -> bool:
@@ -33,7 +33,9 @@ def unexplained(findings: Iterable[Finding]) -> list[Finding]:
 
 
 def needless(findings: Sequence[Finding]) -> list[Object]:
-    return [entry for entry in entries() if not any(explains(entry, finding) for finding in findings)]
+    """An older server lacks some features, so it cannot judge the entries for all servers."""
+    judged = OLDER if servers.is_older() else ALWAYS
+    return [entry for entry in judged if not any(explains(entry, finding) for finding in findings)]
 
 
 def play_examples(pair: Pair) -> None:

@@ -71,6 +71,15 @@
     kind: v1/Pod
     object: {spec: {nodeName: one, containers: [{name: one, image: one}]}}
     transitions: [{via: status, status.nominatedNodeName: two}]
+- why: A pod with resources of its own can now be resized. 1.34 refuses that, or ignores a change of them.
+  where: Pod code
+  real: 200|422 \[\] Forbidden
+  ours: 200|422 .*
+  input: '"spec": \{"resources"(.*\n)+\w+ resize .*$'
+  example:
+    kind: v1/Pod
+    object: {spec: {resources: {requests: {cpu: 1}}, containers: [{name: one, image: one}]}}
+    transitions: [{via: resize}]
 
 # -- Changes of 1.37.
 
@@ -79,11 +88,11 @@
   real: 20[01]|none
   ours: (422 )?(\S+\.validRange\.(min|step) Invalid(, )?)+
   input: (min|step)\W+-\d
-- why: They must also fit into 64 bits. 1.34 reads 2^64 as zero, and divides by such a step.
+- why: They must also fit into 64 bits, and a step cannot be zero. 1.34 reads 2^64 as zero, and divides by it.
   where: ResourceSlice code
   real: 201|599 no response
-  ours: 422 \S+\.validRange\.(min|max|step) Invalid
-  input: (min|max|step)\W+18446744073709551616
+  ours: 422 (\S+\.validRange\.(default|min|max|step) Invalid(, )?)+
+  input: (min|max|step)\W+18446744073709551616|step\W+0\b
 - why: A key of this map is no longer a part of the path.
   where: ResourceSlice cause
   real: \S+\.counters\[\w+\] Invalid
@@ -91,7 +100,7 @@
 - why: Capitals in a driver's name now get a warning.
   where: ResourceSlice warning
   real: none
-  ours: spec.driver
+  ours: (\w+, )*spec.driver
 - why: The field is now reported as immutable.
   where: Node cause
   real: spec.providerID Forbidden
@@ -125,3 +134,15 @@
     kind: v1/ReplicationController
     object: {spec: {template: {metadata: {labels: {app: one}}, spec: {containers: [{name: one, image: one}]}}}}
     transitions: [{via: scale, metadata.labels: {a b: one}}]
+- why: The cause now names the default that is below the minimum.
+  where: ResourceSlice cause
+  real: \S+\.validRange\.min Invalid
+  ours: \S+\.validRange\.default Invalid
+- why: This field is newer.
+  where: HorizontalPodAutoscaler code
+  real: 200
+  ours: 422 status.conditions\[\d+\].observedGeneration Invalid
+- why: An update no longer validates the generated labels.
+  where: Job cause
+  real: (spec.template.metadata.labels\[\S+\] Invalid(, )?)+
+  ours: none
