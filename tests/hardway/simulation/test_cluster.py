@@ -27,11 +27,16 @@ WORKER, CONTROLLER = "worker-0", "controller-0"
 
 async def start_pod_with_claim(cluster):
     size, access = {"storage": "1Gi"}, {"accessModes": ["ReadWriteOnce"]}
-    container = {"name": "main", "image": "web:1", "volumeMounts": [{"name": "data", "mountPath": "/data"}]}
-    pod = {
-        "containers": [container],
-        "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "a"}}],
-    }
+    without_signer = [  # the pod must not wait for these
+        {"podCertificate": {"signerName": "example.com/a", "keyType": "ED25519", "keyPath": "key"}},
+        {"clusterTrustBundle": {"name": "absent", "path": "ca"}},
+    ]
+    volumes = [
+        {"name": "data", "persistentVolumeClaim": {"claimName": "a"}},
+        {"name": "identity", "projected": {"sources": without_signer}},
+    ]
+    mounts = [{"name": each["name"], "mountPath": f"/{each['name']}"} for each in volumes]
+    pod = {"containers": [{"name": "main", "image": "web:1", "volumeMounts": mounts}], "volumes": volumes}
     async with cluster.client() as client:
         for resource, spec, namespace in (
             (PERSISTENTVOLUMES, {**access, "capacity": size, "hostPath": {"path": "/data"}}, ""),
