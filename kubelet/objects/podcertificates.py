@@ -213,7 +213,8 @@ class PodCertificates:
         status = request["status"]
         condition = status["conditions"][0]  # validation allows only one
         if (kind := condition["type"]) in REFUSALS:
-            reason, message = (f"{name}={quote(condition.get(name, ''))}" for name in ("reason", "message"))
+            reason = f"reason={quote(condition.get('reason', ''))}"
+            message = f"message={quote(condition.get('message', ''))}"
             projection.credential, projection.refusal = None, kind
             projection.problem = f"PodCertificateRequest was permanently {kind.lower()}: {reason} {message}"
             note = f"PodCertificateRequest {o.key(request)} {REFUSALS[kind]}, {reason}, {message}"
