@@ -15,6 +15,15 @@
   ours: 20[01]
   input: \[\]|<absent>
   example: {kind: v1/Pod, object: {spec: {resources: {claims: []}, containers: [{name: one, image: one}]}}}
+- why: Empty resources of a pod mean the same as none, so a resize may add them.
+  where: Pod code
+  real: 422 spec Forbidden
+  ours: 200
+  input: resize ."spec.resources(\.\w+". "<absent>"|". \{\}).$
+  example:
+    kind: v1/Pod
+    object: {spec: {containers: [{name: one, image: one}]}}
+    transitions: [{via: resize, spec.resources: {}}]
 - why: Go counts a change although what it stores stays the same.
   where: (EndpointSlice|NetworkPolicy|ResourceSlice|\w+WebhookConfiguration) metadata.generation
   real: \d+
