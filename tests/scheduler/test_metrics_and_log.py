@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import re
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,6 +17,7 @@ from kubeclient.resources import NODES, PODS, SERVICEACCOUNTS
 from kubeclient.rest import MERGE, RestClient
 from tests.apiserver import devserver
 from tests.scheduler.objects import pod
+from tests.support import needs
 from tests.support.launcher import Daemon
 from tests.support.ports import free_port
 
@@ -125,7 +127,16 @@ def parse_series(text: str) -> dict[str, float]:
     return series
 
 
-async def schedule_pods(admin: Path, http: httpx.AsyncClient) -> None:
+def with_older_events(expected: dict[str, float | None]) -> dict[str, float | None]:
+    """The series as a scheduler before 1.37 names them."""
+    return {
+        re.sub("UnscheduledPod|TargetPod", "UnschedulablePod", name): value
+        for name, value in expected.items()
+    }
+
+
+async def schedule_pods(admin: Path, http: httpx.AsyncClient, *, is_older: bool) -> None:
+    named = with_older_events if is_older else dict
     large = pod("large", cpu="8500m")
     large["spec"]["containers"][0]["resources"]["limits"] = {"memory": "1Mi"}
     async with http, RestClient.from_kubeconfig(admin, user_agent="test") as client:
@@ -134,18 +145,19 @@ async def schedule_pods(admin: Path, http: httpx.AsyncClient) -> None:
             await expect_metrics(http, "/metrics", {"scheduler_pod_scheduling_attempts_count": count})
         await client.create(PODS, large)
         await client.create(PODS, pod("gated", cpu="0", schedulingGates=[{"name": "example.com/wait"}]))
-        await expect_metrics(http, "/metrics", BEFORE_PREEMPTION)
+        await expect_metrics(http, "/metrics", named(BEFORE_PREEMPTION))
         await expect_metrics(http, "/metrics/resources", RESOURCES)
 
         await client.patch(PODS, "gated", {"spec": {"schedulingGates": None}}, "default", content_type=MERGE)
         await client.create(PODS, pod("urgent", cpu="1", priorityClassName="system-cluster-critical"))
-        await expect_metrics(http, "/metrics", AFTER_PREEMPTION)
+        await expect_metrics(http, "/metrics", named(AFTER_PREEMPTION))
 
 
 @pytest.mark.needs("etcd")
 @pytest.mark.parametrize("program", PROGRAMS)
 def test_metrics_and_log_lines(tmp_path: Path, program: list[str]) -> None:
     port = free_port()
+    is_older = program == ["kube-scheduler"] and needs.version_of("kube-scheduler") < (1, 37)
     with devserver.running(tmp_path) as server:
         asyncio.run(create_nodes(server.admin))
         pki = server.inventory.directory
@@ -155,7 +167,7 @@ def test_metrics_and_log_lines(tmp_path: Path, program: list[str]) -> None:
             base_url=f"https://127.0.0.1:{port}", verify=tls, trust_env=False, timeout=30
         )
         with running_scheduler(program, server, port):
-            asyncio.run(schedule_pods(server.admin, http))
+            asyncio.run(schedule_pods(server.admin, http, is_older=is_older))
 
     lines = (tmp_path / "scheduler.log").read_text().replace('"', "").splitlines()
     for parts in LINES:
