@@ -169,9 +169,10 @@ def _check(arguments: argparse.Namespace) -> None:
         arguments.refuse("--all and --yes are only for --prune")
     if not is_list and arguments.output != "text":
         arguments.refuse("--output is only for --list")
-    for name in ("name_as", "nodes", *folder.OPTIONS):
-        if arguments.action and getattr(arguments, name):
-            arguments.refuse(f"--{arguments.action} does not take --{name.removeprefix('name_')}")
+    for_loading = {name: getattr(arguments, name) for name in ("nodes", *folder.OPTIONS)}
+    for name, value in {"as": arguments.name_as, **for_loading}.items():
+        if arguments.action and value:
+            arguments.refuse(f"--{arguments.action} does not take --{name}")
 
 
 def _prune(context: Context, turn: Callable[[], contextlib.AbstractContextManager[cleanup.Workers]]) -> int:
