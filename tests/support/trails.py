@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import re
-import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,9 +15,9 @@ Ran = set[CodeType]
 
 @contextlib.contextmanager
 def recording() -> Iterator[Ran]:
-    """Record the functions that run on this thread, and on threads that start within the block.
+    """Record the functions that run within the block, on any thread.
 
-    Clear the set just before the step of interest. A coroutine counts when it starts, and when it goes on.
+    A coroutine counts when it starts, and when it goes on.
     """
     ran: Ran = set()
 
@@ -26,13 +25,11 @@ def recording() -> Iterator[Ran]:
         if event == "call":
             ran.add(frame.f_code)
 
-    threading.setprofile(note)
-    sys.setprofile(note)
+    threading.setprofile_all_threads(note)
     try:
         yield ran
     finally:
-        sys.setprofile(None)
-        threading.setprofile(None)
+        threading.setprofile_all_threads(None)
 
 
 def steps(heading: str) -> list[str]:
